@@ -10,10 +10,12 @@
 namespace holdfast::cli {
 
 // `what`: "a process" or "a thread". `error` is the errno; EAGAIN's own text names no limit.
+// Don't reword the message: `run` stores it in the history if it can't restart its guard.
 inline Failure cannot_start(const std::string& what, int error) {
-  const std::string why = error == EAGAIN ? "the limit on processes and threads was reached "
-                                            "(ulimit -u, or a container's pids limit)"
-                                          : strerror(error);
+  const std::string why =
+      error == EAGAIN
+          ? "no more processes and threads are allowed (ulimit -u, or a container's pids limit)"
+          : strerror(error);
   return {kExitLimit, "resourceExhausted", "cannot start " + what + ": " + why};
 }
 

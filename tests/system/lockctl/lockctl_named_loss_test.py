@@ -1,6 +1,7 @@
 """lockctl names a lost lock once, and the history's note is independent of that message."""
 
 import json
+import os
 import signal
 import subprocess
 
@@ -8,6 +9,7 @@ import pytest
 
 from cell import wait_for
 from cell_fixtures import cell_fixture
+from shell import guard_of
 
 LOST = 76
 JOB = ("--", "sh", "-c", "echo started; exec sleep 600")
@@ -50,3 +52,18 @@ def test_a_stopped_lockctl_names_all_locks_and_repeats_no_cause(shell):
     holder.send_signal(signal.SIGCONT)
     message = message_of(holder)
     assert [message.count(part) for part in ("'one'", "'two'", "renewed")] == [1, 1, 1]
+
+
+@pytest.mark.needs("capabilities")
+def test_the_note_for_a_guard_that_cannot_be_restarted(shell):
+    # The process limit doesn't apply to root.
+    user = ["setpriv", "--reuid=65534", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
+    job = "prlimit --pid $PPID --nproc=0 && echo started && read line"
+    with subprocess.Popen([*user, *shell.command("run", "unguarded", "--", "sh", "-c", job)],
+                          env=shell.env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout.readline()
+        os.kill(guard_of(holder), signal.SIGKILL)
+        holder.wait(30)
+    assert shell.objects("history", "unguarded")[-1]["note"] == (
+        "ended by lockctl: the guard process is gone (cannot start a process: no more processes "
+        "and threads are allowed (ulimit -u, or a container's pids limit))")

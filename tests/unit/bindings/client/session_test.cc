@@ -107,12 +107,14 @@ TEST_CASE("client: a lost lease that may still live is left to expire") {
   // Why: a closed one passes on at once, without the lock-delay that shields its holder's last
   // writes, and takes it from whoever else renews it.
   Script s;
-  s.open_session();
+  const SessionId session = s.open_session();
   s.cut("a:1");
   s.advance_with("", 9900);
   s.advance(60);
   s.answer_status("b:1", 2);
   CHECK(s.events_of<Lost>() == 1);
+  s.core.set_end_note(session, "never stored");
+  s.with([&](Effects& fx) { s.core.close(0, {session, {}}, s.now, fx); });
   s.advance(20'000);
   CHECK(s.count<locks::CloseLease>() == 0);
 }
