@@ -23,9 +23,10 @@ rpc_wire_dep = declare_dependency(link_with: rpc_wire_lib,
   compile_args: cpp.get_supported_arguments('-Wno-maybe-uninitialized'),
   include_directories: root_inc)
 
-# Addresses, what people type, the clock and the merge of statuses, for programs that need no more.
+# Addresses, what people type, the clock, the text of `why` and the merge of statuses, for programs
+# that need no more.
 rpc_plain_lib = static_library('holdfast_rpc_plain', 'address.cc', 'loop/boottime.cc', 'typed_text.cc',
-  cell_status_sources, dependencies: base_dep,
+  'results/why_text.cc', cell_status_sources, dependencies: base_dep,
   include_directories: root_inc, implicit_include_directories: false, pic: true,
   override_options: together)
 rpc_plain_dep = declare_dependency(link_with: rpc_plain_lib, dependencies: fmt_dep,

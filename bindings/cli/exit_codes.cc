@@ -3,14 +3,11 @@
 #include <algorithm>
 
 namespace holdfast::cli {
-namespace {
 
 bool has_detail(const Error& error, std::string_view name) {
   return std::any_of(error.detail().begin(), error.detail().end(),
                      [name](const auto& fact) { return fact.first == name; });
 }
-
-}  // namespace
 
 int exit_code_of(const Error& error) {
   switch (error.code()) {

@@ -3,6 +3,7 @@
 
 #include <stdexcept>
 #include <string>
+#include <string_view>
 
 #include "holdfast/holdfast.h"
 
@@ -29,6 +30,8 @@ enum Exit : int {
 int exit_code_of(const Error& error);
 // No leader answered. A later call may succeed.
 bool is_outage(const Error& error);
+
+bool has_detail(const Error& error, std::string_view name);
 
 // Something that a verb found out by itself, with the exit code that says so.
 class Failure : public std::runtime_error {

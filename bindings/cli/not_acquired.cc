@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "bindings/cli/text/names.h"
+#include "rpc/results/why_text.h"
 
 namespace holdfast::cli {
 namespace {
@@ -52,21 +53,25 @@ bool blocks_request(const Blocker& blocker, const AcquireOptions& options, bool 
   return !go_together(options.mode.mode(), mode_named(blocker.mode).value_or(Mode::exclusive));
 }
 
+// The blocker's line in `why`, without what it is waiting for itself.
+std::string line_about(Blocker blocker) {
+  blocker.seen = false;
+  blocker.blockers.clear();
+  Why alone;
+  alone.blockers.push_back(std::move(blocker));
+  alone.text = rpc::why_text(alone);
+  return lines_of(alone).front();
+}
+
 // The lines of `why` about the blockers of this request. Nothing: the answer doesn't tell.
 std::optional<std::vector<std::string>> blocker_lines(const Why& why, const AcquireOptions& options,
                                                       bool has_room) {
   std::vector<std::string> found;
-  if (why.blockers.empty()) return found;
-  // Each blocker has one line. The indented lines tell what a blocker waits for.
-  std::vector<std::string> lines = lines_of(why);
-  std::erase_if(lines, [](const std::string& line) { return line.starts_with("  "); });
-  if (lines.size() != why.blockers.size() + (why.truncated ? 1 : 0)) return std::nullopt;
-  for (size_t i = 0; i < why.blockers.size(); ++i) {
-    const Blocker& blocker = why.blockers[i];
+  for (const Blocker& blocker : why.blockers) {
     // A waiter may have come after us. It is named only if nothing else explains the refusal.
     if (blocker.kind == "waiter" && !found.empty()) break;
     if (!blocks_request(blocker, options, has_room)) continue;
-    found.push_back(blocker.seen ? lines[i].substr(0, lines[i].rfind(" (see above)")) : lines[i]);
+    found.push_back(line_about(blocker));
   }
   if (found.empty() && why.truncated) return std::nullopt;
   return found;

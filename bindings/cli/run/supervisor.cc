@@ -351,8 +351,7 @@ void Supervisor::clear_up(int64_t now) {
       end_unrenewed(
           {.note = "the paused command was continued, and finished without its lock",
            .consequence =
-               "another process resumed the paused command, which finished without its lock",
-           .problem = kRenewedTooLate},
+               "another process resumed the paused command, which finished without its lock"},
           now);
     }
     return;
@@ -414,14 +413,11 @@ void Supervisor::follow_guard(int64_t now) {
     return end_by_max_hold(now);
   }
   if (knows_of_pause_) {
-    return end_unrenewed({.note = kRenewalFailedNote,
-                          .consequence = "the paused command was killed",
-                          .problem = kRenewedTooLate},
-                         now);
+    return end_unrenewed(
+        {.note = kRenewalFailedNote, .consequence = "the paused command was killed"}, now);
   }
   end_unrenewed({.note = "the lease was not renewed in time, since lockctl was stopped",
-                 .consequence = "the command was terminated while lockctl was stopped",
-                 .problem = kRenewedTooLate},
+                 .consequence = "the command was terminated while lockctl was stopped"},
                 now);
 }
 
@@ -477,22 +473,20 @@ void Supervisor::watch_lease(int64_t now) {
   } else if (now >= times_.term_at && acquisition_.ends_by_max_hold()) {
     end_by_max_hold(now);
   } else if (now >= times_.term_at && knows_of_pause_) {
-    end_unrenewed({.note = kRenewalFailedNote,
-                   .consequence = "killing the paused command",
-                   .problem = kRenewedTooLate},
-                  now);
+    end_unrenewed({.note = kRenewalFailedNote, .consequence = "killing the paused command"}, now);
   } else if (now >= times_.term_at) {
     end_unrenewed({.note = "the lease could not be renewed and is about to end",
                    .consequence = "terminating the command",
-                   .problem = kRenewalFailed},
+                   .is_before_deadline = true},
                   now);
   }
 }
 
+// The note reaches the history only if the session is still alive: a lost one is never closed.
 void Supervisor::end_lost(const Error& loss, int64_t now) {
   std::string note = loss.what();
   if (const std::string lock = acquisition_.lost_lock(); !lock.empty()) {
-    const bool is_overdue = acquisition_.ends_by_max_hold() && now >= times_.term_at;
+    const bool is_overdue = has_detail(loss, "maxHoldMs");
     note = fmt::format("'{}' was {}", lock,
                        is_overdue ? "held for longer than its max_hold" : "taken away by force");
   }
@@ -511,8 +505,10 @@ void Supervisor::end_unrenewed(const UnrenewedEnd& texts, int64_t now) {
   if (!begin_early_end(kExitLost, texts.note, now)) return;
   hook_.tell(JeopardyHook::State::lost, acquisition_.deadline());
   // Last, since finding the cause waits for the cell's thread.
-  context_.complain(kLost, fmt::format("lost {}: {}; {}", acquisition_.lock_names(),
-                                       acquisition_.with_cause(texts.problem), texts.consequence));
+  const std::string cause = texts.is_before_deadline ? acquisition_.with_cause(kRenewalFailed)
+                                                     : acquisition_.why_expired();
+  context_.complain(
+      kLost, fmt::format("lost {}: {}; {}", acquisition_.lock_names(), cause, texts.consequence));
 }
 
 void Supervisor::end_early(int exit, const std::string& code, const std::string& note,

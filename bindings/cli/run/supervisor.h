@@ -54,7 +54,7 @@ struct Outcome {
 struct UnrenewedEnd {
   const char* note;  // stored in the history
   const char* consequence;
-  const char* problem;
+  bool is_before_deadline = false;
 };
 
 class Supervisor {

@@ -73,8 +73,7 @@ bool Supervisor::on_signal_in_pause(int number) {
   if (number != SIGTERM && number != SIGINT && number != SIGQUIT && !is_hangup) return false;
   end_unrenewed(
       {.note = "lockctl was told to end while the lease was uncertain",
-       .consequence = "killing the paused command, because lockctl received a signal to exit",
-       .problem = kRenewedTooLate},
+       .consequence = "killing the paused command, because lockctl received a signal to exit"},
       rpc::boottime_now().ns);
   outcome_.interrupted = number == SIGINT && signals_.came_from_kernel();
   return true;

@@ -103,7 +103,9 @@ Membership change_when_ready(Context& context, steady_clock::time_point until,
       const bool is_temporary = timed_out || error.code() == Code::conflict;
       if (!is_temporary || steady_clock::now() > until) throw;
       const std::string why = error.what();
-      const std::string gist = why.substr(0, why.find_first_of("0123456789", 8));
+      // The numbers in a timeout or a lag change with each attempt.
+      const bool varies = timed_out || has_detail(error, "lag");
+      const std::string gist = varies ? std::string(code_name(error.code())) : why;
       if (gist != told) note_unless_quiet(context, "waiting: " + why);
       told = gist;
     }

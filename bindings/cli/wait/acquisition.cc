@@ -38,6 +38,7 @@ struct Acquisition::State : std::enable_shared_from_this<State> {
   std::optional<Error> error;  // of opening or acquiring
   std::optional<Error> lost;
   std::string lost_lock;
+  std::optional<std::string> session_loss;
   Deadline deadline;            // only ever grows
   base::Instant certain_until;  // the same
   base::Instant max_hold_ends = base::kNever;
@@ -65,6 +66,11 @@ struct Acquisition::State : std::enable_shared_from_this<State> {
       lost_lock = lock;
     }
     bell.ring();
+  }
+  void note_session_loss(const Error& why) {
+    note_loss(why);
+    const std::scoped_lock guard(mutex);
+    session_loss = why.what();
   }
   void note_renewal(Deadline renewed) {
     const std::scoped_lock guard(mutex);
@@ -148,7 +154,7 @@ void Acquisition::begin(const AcquireOptions& options, Guard* guard_process) {
   session_options.ride_out = options.ride_out;
   session_options.on_renewed = [state](Deadline renewed) { state->note_renewal(renewed); };
   session_options.on_jeopardy = [state](std::chrono::nanoseconds) { state->note_jeopardy(); };
-  session_options.on_lost = [state](const Error& why) { state->note_loss(why); };
+  session_options.on_lost = [state](const Error& why) { state->note_session_loss(why); };
   const Callback<Session> acquire = [state, ends = wait_ends_](std::optional<Session> session,
                                                                const Error* error) {
     if (!session) return state->settle({}, error);
@@ -251,9 +257,14 @@ std::string Acquisition::loss_message(const Error& loss) const {
 
 std::string Acquisition::with_cause(const std::string& problem) const {
   const std::string cause = session().loss_cause();
-  if (cause.empty()) return problem;
-  // Once the session is lost, its cause may state the problem itself.
-  return cause.starts_with(problem) ? cause : problem + ": " + cause;
+  return cause.empty() ? problem : problem + ": " + cause;
+}
+
+std::string Acquisition::why_expired() const {
+  // First, since asking for the cause makes the library report a loss that is due.
+  const std::string overdue = with_cause("the lease was not renewed in time");
+  const std::scoped_lock guard(state_->mutex);
+  return state_->session_loss.value_or(overdue);
 }
 
 bool Acquisition::has_lease() const {
@@ -356,7 +367,7 @@ void Acquisition::release(milliseconds patience) {
     if (answer.wait_for(rides_out ? patience : lease_ends.remaining()) !=
         std::future_status::ready) {
       if (rides_out) throw Error(Code::unavailable, with_cause("no leader responded in time"));
-      throw Error(Code::lock_lost, lock_names() + ": " + with_cause(kRenewedTooLate));
+      throw Error(Code::lock_lost, lock_names() + ": " + why_expired());
     }
     if (const auto error = answer.get()) throw Error(*error);
   }

@@ -17,7 +17,6 @@ namespace holdfast::cli {
 class Guard;
 
 inline constexpr char kRenewalFailed[] = "the lease could not be renewed";
-inline constexpr char kRenewedTooLate[] = "the lease was not renewed in time";
 
 class Acquisition {
  public:
@@ -48,6 +47,7 @@ class Acquisition {
   std::string lock_names() const;     // "lock 'a'" or "locks 'a', 'b'"
   std::string loss_message(const Error& loss) const;         // names the locks that `loss` affects
   std::string with_cause(const std::string& problem) const;  // appends why renewals fail
+  std::string why_expired() const;      // for a lease whose deadline has passed
   bool has_lease() const;               // it is renewed or suspended, even if a lock is lost
   bool in_jeopardy() const;             // the renewal is overdue
   Deadline deadline() const;            // of the newest renewal, for people and other programs

@@ -50,7 +50,9 @@ Duration Hold::left(Instant now) const {
 
 std::optional<Failure> Hold::loss() const {
   if (loss_ == Loss::kNone && stage_ != Stage::kSessionLost) return std::nullopt;
-  return lock_lost(facts.lock, loss_cause());
+  Failure failure = lock_lost(facts.lock, loss_cause());
+  if (is_overdue()) failure.detail = {{"maxHoldMs", std::to_string(facts.terms.max_hold_ms)}};
+  return failure;
 }
 
 std::string Hold::loss_cause() const {

@@ -186,6 +186,13 @@ TEST_CASE_FIXTURE(Reporting, "client log: max_hold is a warning, though the sess
         Texts{"lost 'l' with token 8: it was held for longer than its max_hold"});
 }
 
+TEST_CASE_FIXTURE(Reporting, "client: a loss at max_hold has the limit as a detail") {
+  const auto limited = hold(session, 8, {.max_hold_ms = 1000});
+  advance_with("a:1", 1000);
+  const std::vector<std::pair<std::string, std::string>> detail{{"maxHoldMs", "1000"}};
+  CHECK(limited->loss().value().detail == detail);
+}
+
 TEST_CASE_FIXTURE(Reporting, "client log: a record names three locks at most") {
   for (uint64_t token = 8; token < 12; ++token) hold(session, token);
   pause_process(20'000);
