@@ -66,7 +66,7 @@ function wide(label, content) {
 }
 
 // The page can't tell an empty cell from one whose rules hide everything.
-export const none = () => quiet("There is none that you may see.");
+export const none = () => quiet("There are none, or none that you may see.");
 
 export function table(heads, rows) {
   if (rows.length === 0) return none();

@@ -18,7 +18,7 @@ function headline({ status, failure }) {
   if (failure) return failure;
   const verdict = {
     good: () => "The cell is well.",
-    warn: () => "The cell serves, but needs attention.",
+    warn: () => "The cell is available, but needs attention.",
     bad: () => text(sentence(status.findings[0].message)),
   }[gradeOf(status.findings)]();
   const cell = status.cell ? `Cell ${status.cell}` : "The cell is not bootstrapped yet";

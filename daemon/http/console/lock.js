@@ -12,7 +12,8 @@ const ROWS = 100;
 const SECTION_PADDING = 38; // left and right together, in pixels
 
 function shownOf(list, count) {
-  return count > Math.min(list.length, ROWS) && quiet(`These are the first of ${count}.`);
+  const shown = Math.min(list.length, ROWS);
+  return count > shown && quiet(`Showing the first ${shown} of ${count}.`);
 }
 
 function claimed(lock, { mode, permits }) {
@@ -30,8 +31,9 @@ function holders(lock) {
     rows.length > 0 ? table(["Holder", "Program", "Reason", "Held for", "Mode", "Token"], rows)
       : quiet("The lock has no holder."),
     shownOf(lock.holders, lock.holderCount),
-    lock.delayRemaining > 0 && quiet(`A lock-delay lasts for ${duration(lock.delayRemaining)}.`),
-    lock.drain !== "" && quiet("It is drained: ", text(lock.drain)));
+    lock.delayRemaining > 0
+      && quiet(`It can't be granted for another ${duration(lock.delayRemaining)} (lock-delay).`),
+    lock.drain !== "" && quiet("It can't be granted while it is drained: ", text(lock.drain)));
 }
 
 function queue(lock) {

@@ -23,7 +23,7 @@ function some(items, count, kind, boxOf, most = SIDE_BY_SIDE) {
 
 function blockerBox(blocker) {
   const [title, note] = {
-    holder: [who(blocker), `holds it for ${duration(blocker.ageMs)}`],
+    holder: [who(blocker), `has held it for ${duration(blocker.ageMs)}`],
     waiter: [who(blocker), "is ahead in the queue"],
     delay: ["lock-delay", `${duration(blocker.remainingMs)} left`],
   }[blocker.kind] || [blocker.kind, ""];
@@ -42,7 +42,7 @@ function lockBox(name, blockers, note = "lock") {
 
 function waiterBoxes(lock, most) {
   const boxOf = (one) => (
-    { kind: "waiter", title: who(one), note: `waits for ${duration(one.ageMs)}`, below: [] });
+    { kind: "waiter", title: who(one), note: `has waited for ${duration(one.ageMs)}`, below: [] });
   return some(lock.waiters, lock.waiterCount, "waiter", boxOf, most);
 }
 
@@ -131,7 +131,7 @@ function asOutline(root, waiters, room) {
 /** `room` is the width that the picture may take. */
 export function picture(lock, why, room) {
   const root = lockBox(lock.name, why.blockers,
-    lock.capacity > 0 ? `semaphore of ${lock.capacity}` : "lock");
+    lock.capacity > 0 ? `semaphore, capacity ${lock.capacity}` : "lock");
   const tree = asTree(root, waiterBoxes(lock, SIDE_BY_SIDE));
   // In a column the queue reads upwards: its first waiter is next to the lock.
   const { shapes, width, height } = tree.width <= room ? tree

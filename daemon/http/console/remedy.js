@@ -17,7 +17,7 @@ function offerFor(name, holder) {
 
 function caution(offer, lock, why) {
   const isOffered = (hold) => hold.token === offer.token;
-  if (!lock.holders.some(isOffered)) return "This hold has ended. Its command does nothing now.";
+  if (!lock.holders.some(isOffered)) return "This hold has ended. The command now has no effect.";
   const [cause] = why.blockers.find(isOffered)?.blockers ?? [];
   return Boolean(cause) && ["This holder waits for ", lockLink(cause.lock), ". Look there first."];
 }
