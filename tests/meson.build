@@ -17,6 +17,7 @@ subdir('system/cpp')
 subdir('system/python')
 subdir('faults')
 subdir('ecosystem')
+subdir('soak')
 subdir('tidy')
 
 # Every *_test.py is a test. ./dev test configures anew when one has come or gone.
@@ -26,7 +27,8 @@ if run_command(python, '-c', 'import pytest', check: false).returncode() != 0
 endif
 pytest = ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider']
 needed_in = {'packages': [sleeping_clock, candidate], 'python': python_programs,
-  'releases': python_programs, 'lockctl': host_program, 'sim': holdfast_sim, 'bench': crowd}
+  'releases': python_programs, 'lockctl': host_program, 'sim': holdfast_sim, 'bench': crowd,
+  'soak': soak_holder}
 foreach file : run_command('sh', '-c', 'find * -name "[a-z]*_test.py" | LC_ALL=C sort',
     check: true).stdout().split()
   all_tests += {'tests' / file: {'run': [python, pytest + files(file)],
@@ -58,6 +60,7 @@ suite_instead = {
   'tests/sim/compilers_test.py': 'long',
   'tests/sim/seeds.cc, fresh ones': 'long',
   'tests/sim/seeds.cc, more': 'rest',
+  'tests/soak/soak_test.py': 'long',
   'tests/tidy/lint.py': 'lint',
   'tests/tidy/lint.py, clang-tidy': 'lint',
   'tests/tidy/lint_test.py': 'lint',
@@ -84,11 +87,14 @@ foreach name, each : all_tests
   # releases, and then pytest's files by their size.
   priority = name.endswith('_test.py') and 'releases' not in suites ? fs.size(path) : 1000000
   is_alone = fs.name(name) in alone
+  timeout = suites[0] in slow ? 3600 : usual_timeout
+  if 'soak' in folders
+    timeout = 0  # the user chooses its duration, and each of its waits has a timeout
+  endif
   # Not at the top of the build tree: `meson setup`, which some tests call, replaces Ninja's log in
   # the directory where it is called.
   test(name, each['run'][0], args: each['run'].get(1, []), depends: each.get('depends', []),
     suite: suites, workdir: meson.current_build_dir(),
     env: ['HOLDFAST_BUILD=' + meson.project_build_root(), 'LC_ALL=C.UTF-8'] + each.get('env', []),
-    timeout: suites[0] in slow ? 3600 : usual_timeout, priority: is_alone ? -1 : priority,
-    is_parallel: not is_alone)
+    timeout: timeout, priority: is_alone ? -1 : priority, is_parallel: not is_alone)
 endforeach

@@ -50,6 +50,10 @@ prepare() {
         HOLDFAST_LONG='' prepare_releases
         ! has_commit 51942ad || build_released --quick 51942ad >/dev/null
       fi ;;
+    soak/*)
+      install_packages languages
+      command -v npm >/dev/null || install_packages npm
+      HOLDFAST_LONG='' prepare_releases ;;
     */balancer_test.py)
       # shellcheck disable=SC2046  # a package's name has no space
       unpack $(packages_of balancers) ;;

@@ -9,7 +9,7 @@ IS_LONG = bool(os.environ.get("HOLDFAST_LONG"))
 FIXED_SEED = 7
 PROXIES = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
 FOR_TESTS = {"HOLDFAST_BUILD", "HOLDFAST_JOBS", "HOLDFAST_LONG", "HOLDFAST_SEED",
-             "HOLDFAST_SHARED_DIR"}
+             "HOLDFAST_SHARED_DIR", "HOLDFAST_SOAK_MINUTES"}
 
 
 def make_plain() -> None:

@@ -3,16 +3,16 @@
 from cell import wait_for
 
 
-def install(cell, i, program):
+def install(cell, i, program, timeout=30):
     """As an operator does it: stop, exchange, start, and wait until it is there again."""
-    assert cell.stop(i) == 0
+    assert cell.stop(i, timeout) == 0
     cell.nodes[i].program = program
     cell.start(i)
 
     def back():
         member = (cell.members() or {}).get(i)
         return member and member["role"] != "unreachable" and member["lag"] < 100
-    wait_for(back, lambda: f"node {i} isn't back: {cell.members()}", 30)
+    wait_for(back, lambda: f"node {i} isn't back: {cell.members()}", timeout)
 
 
 def levels(cell):
