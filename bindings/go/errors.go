@@ -3,6 +3,7 @@ package holdfast
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Test for these with [errors.Is]. The returned error also wraps its cause, if one is known.
@@ -22,6 +23,11 @@ type Error struct{ Code, Message string }
 
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
+// withCause appends the cause's message without repeating the package's prefix.
+func withCause(summary string, cause error) string {
+	return summary + ": " + strings.TrimPrefix(cause.Error(), "holdfast: ")
+}
+
 // causedError matches both its kind and its cause. Go 1.19's fmt.Errorf wraps only one error.
 type causedError struct{ kind, cause error }
 
@@ -32,27 +38,33 @@ func because(kind, cause error) error {
 	return &causedError{kind, cause}
 }
 
-func (e *causedError) Error() string        { return e.kind.Error() + ": " + e.cause.Error() }
+func (e *causedError) Error() string        { return withCause(e.kind.Error(), e.cause) }
 func (e *causedError) Is(target error) bool { return errors.Is(e.kind, target) }
 func (e *causedError) Unwrap() error        { return e.cause }
 
 // lostLockError is an [ErrLost] that names the lock.
 type lostLockError struct {
-	lock  string
-	cause error
+	summary string
+	cause   error
 }
 
-func (e *lostLockError) Error() string {
-	return fmt.Sprintf("holdfast: lost lock %q: %v", e.lock, e.cause)
-}
-
+func (e *lostLockError) Error() string        { return withCause(e.summary, e.cause) }
 func (e *lostLockError) Is(target error) bool { return target == ErrLost }
 func (e *lostLockError) Unwrap() error        { return e.cause }
 
 // nameLoss adds the lock's name to an [ErrLost], and returns any other error unchanged.
 func nameLoss(lock string, err error) error {
+	return rewordLoss("holdfast: lost lock %q", lock, err)
+}
+
+// nameFailedAcquire is nameLoss for a lock that the lost session was to acquire.
+func nameFailedAcquire(lock string, err error) error {
+	return rewordLoss("holdfast: can't acquire lock %q because the session was lost", lock, err)
+}
+
+func rewordLoss(format, lock string, err error) error {
 	if loss, ok := err.(*causedError); ok && loss.kind == ErrLost {
-		return &lostLockError{lock, loss.cause}
+		return &lostLockError{fmt.Sprintf(format, lock), loss.cause}
 	}
 	return err
 }

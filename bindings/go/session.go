@@ -63,7 +63,7 @@ func (s *Session) Acquire(ctx context.Context, name string) (string, error) {
 			}
 			<-s.turn
 		}()
-		return "", err
+		return "", nameFailedAcquire(name, err)
 	}
 	<-s.turn
 	if err != nil {

@@ -43,14 +43,29 @@ const hasCode = (error, ...codes) =>
   error instanceof HoldfastError && codes.includes(error.code);
 
 /**
+ * @param {string} message
+ * @param {Error} error
+ */
+function rewordLoss(message, error) {
+  if (!hasCode(error, "leaseLost")) return error;
+  return new HoldfastError({ code: "leaseLost", message, cause: error.cause });
+}
+
+/**
  * Adds the lock's name to a loss, and returns any other error unchanged.
  * @param {string} lock
  * @param {Error} error
  */
-function nameLoss(lock, error) {
-  if (!hasCode(error, "leaseLost")) return error;
-  const message = `lost lock ${JSON.stringify(lock)}`;
-  return new HoldfastError({ code: "leaseLost", message, cause: error.cause });
-}
+const nameLoss = (lock, error) => rewordLoss(`lost lock ${JSON.stringify(lock)}`, error);
 
-module.exports = { HoldfastError, closed, hasCode, invalid, lost, nameLoss, unavailable };
+/**
+ * The same for a lock that the lost session was to acquire.
+ * @param {string} lock
+ * @param {Error} error
+ */
+const nameFailedAcquire = (lock, error) =>
+  rewordLoss(`can't acquire lock ${JSON.stringify(lock)} because the session was lost`, error);
+
+module.exports = {
+  HoldfastError, closed, hasCode, invalid, lost, nameFailedAcquire, nameLoss, unavailable,
+};

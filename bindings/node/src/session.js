@@ -5,7 +5,7 @@ const { scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS, Cell } = require("./cell.js");
 const { Changes } = require("./changes.js");
 const { now } = require("./clock.js");
-const { closed, lost, nameLoss } = require("./errors.js");
+const { closed, lost, nameFailedAcquire, nameLoss } = require("./errors.js");
 const { Lease } = require("./lease.js");
 const { DEFAULT_TTL_MS, numberIn, readConfig } = require("./options.js");
 const { Turns } = require("./turns.js");
@@ -44,6 +44,8 @@ class Session {
       await this._changes.withdraw(signal).catch((error) => this._lease.end(lost(error)));
       signal.throwIfAborted();
       return null;
+    }).catch((error) => {
+      throw nameFailedAcquire(name, error);
     });
   }
 

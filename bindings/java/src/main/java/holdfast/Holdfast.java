@@ -50,7 +50,12 @@ public final class Holdfast implements AutoCloseable {
     Loop.start(() -> turn.run(call, () -> acquireInTurn(wish, call, result)))
         .handle((done, error) -> error != null && result.completeExceptionally(error));
     try {
-      return await(result).stream().map(Hold::token).findFirst();
+      return Loop.await(result).stream().map(Hold::token).findFirst();
+    } catch (LockLostException loss) {
+      String message = "can't acquire lock " + Json.write(name) + " because the session was lost";
+      throw new Refused(new HoldfastException(loss.code, message, loss.getCause()));
+    } catch (HoldfastException error) {
+      throw new Refused(error);
     } catch (InterruptedException interrupted) {
       if (!result.cancel(false)) {
         result.thenAccept(this::releaseInTurn);
