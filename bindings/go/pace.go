@@ -17,10 +17,11 @@ const (
 func beat(ttl time.Duration) time.Duration { return shorter(ttl/20, time.Second) }
 
 // firstBeat is the beat of a race's first attempt. At the pace of a short TTL, every commit of a
-// distant cell would be overdue, which drops the leader hint and the idle connections.
-func firstBeat(ttl time.Duration) time.Duration {
+// distant cell would be overdue, which drops the leader hint. Without a hint, as behind a load
+// balancer, the attempt may have reached a frozen follower, so the retry must not be delayed.
+func firstBeat(ttl time.Duration, hasHint bool) time.Duration {
 	const shortest = 500 * time.Millisecond
-	if beat(ttl) < shortest {
+	if hasHint && beat(ttl) < shortest {
 		return shortest
 	}
 	return beat(ttl)

@@ -159,14 +159,14 @@ func (r *race) setStarved(isStarved bool) {
 // newTry chooses the target of the next attempt, and the time when it is overdue.
 func (r *race) newTry() *raceTry {
 	t := &raceTry{target: r.cell.choose(r.last), sent: now(), wait: r.wait, isFirst: r.mayBatch}
-	patience := firstBeat(r.ttl)
+	leader, most := r.cell.hint.current()
+	hasHint := leader != (target{})
+	patience := firstBeat(r.ttl, hasHint)
 	if r.count > 0 {
 		t.wait, patience = shorter(r.wait, shortWait), jitter(beat(r.ttl))
 	}
-	if r.mayUseHint {
-		if leader, most := r.cell.hint.current(); leader != (target{}) && leader != t.target {
-			t.target, t.isHinted, patience = leader, true, shorter(patience, most)
-		}
+	if r.mayUseHint && hasHint && leader != t.target {
+		t.target, t.isHinted, patience = leader, true, shorter(patience, most)
 	}
 	if !t.isHinted { // after a hinted attempt, the race begins as it would without a hint
 		r.count, r.last = r.count+1, t.target

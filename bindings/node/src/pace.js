@@ -17,10 +17,12 @@ const beatMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
 
 /**
  * The beat of a race's first attempt. At the pace of a short TTL, every commit of a distant cell
- * would be overdue, which drops the leader hint and the idle connections.
+ * would be overdue, which drops the leader hint. Without a hint, as behind a load balancer, the
+ * attempt may have reached a frozen follower, so the retry must not be delayed.
  * @param {number} ttlMs
+ * @param {boolean} hasHint
  */
-const firstBeatMs = (ttlMs) => Math.max(beatMs(ttlMs), 500);
+const firstBeatMs = (ttlMs, hasHint) => (hasHint ? Math.max(beatMs(ttlMs), 500) : beatMs(ttlMs));
 
 /**
  * At a fixed beat, a round-robin balancer may give every try to the same silent node.

@@ -144,7 +144,7 @@ class Race {
 
   /** @param {Try} attempt the one that follows `_latest` */
   _patienceMs({ isHinted }) {
-    const firstMs = firstBeatMs(this._request.ttlMs);
+    const firstMs = firstBeatMs(this._request.ttlMs, !!this._router.hint.target());
     if (isHinted) return Math.min(firstMs, this._router.hint.patienceMs);
     return this._previous() ? jitter(this._beatMs) : firstMs;
   }

@@ -124,6 +124,22 @@ def test_cancelling_at_every_step_returns_at_once_and_leaves_nothing(
              lambda: leases_of(api, client), 20)  # an ordinary idle session would stay for 30 s
 
 
+def test_a_short_ttl_retries_early_behind_a_load_balancer(start, gateway, name):
+    """The load balancer may have chosen a frozen node. A retry is due after 0.1 s."""
+    client = start(gateway.address)
+    gateway.rule = gateway.hang
+
+    def retries_early():
+        since, began = gateway.steps.count("open"), time.monotonic()
+        call = client.lock(name, ttl=2000)
+        wait_for(lambda: gateway.steps.count("open") >= since + 2, "a retry", 60)
+        took_s = time.monotonic() - began
+        call.cancel()
+        call.reply()
+        return took_s < 0.45
+    wait_for(retries_early, "an early retry", 30, interval=0.5)
+
+
 def test_lost_answers_take_effect_once(start, gateway, api, name):
     counts = {step: itertools.count() for step in ("acquire", "release")}
 

@@ -18,10 +18,11 @@ final class Pace {
 
   /**
    * The beat of a race's first attempt. At the pace of a short TTL, every commit of a distant cell
-   * would be overdue, which drops the leader hint and the idle connections.
+   * would be overdue, which drops the leader hint. Without a hint, as behind a load balancer, the
+   * attempt may have reached a frozen follower, so the retry must not be delayed.
    */
-  static long firstBeatMs(long ttlMs) {
-    return Math.max(beatMs(ttlMs), 500);
+  static long firstBeatMs(long ttlMs, boolean hasHint) {
+    return hasHint ? Math.max(beatMs(ttlMs), 500) : beatMs(ttlMs);
   }
 
   /** A fixed beat can fall into step with a round robin, and always meet its silent node. */

@@ -81,7 +81,8 @@ final class Race {
             router.choose(previous()), isRetry ? request.withShortWait() : request);
     latest = attempt;
     underWay.add(attempt);
-    long usualMs = isRetry ? Pace.jitter(beatMs) : Pace.firstBeatMs(request.ttlMs);
+    long usualMs = isRetry ? Pace.jitter(beatMs)
+        : Pace.firstBeatMs(request.ttlMs, router.hint.target() != null);
     long patienceMs = attempt.isHinted ? router.hint.patienceMs(usualMs) : usualMs;
     beginAfter(attempt.request.waitMs + patienceMs);
     attempt.answer.whenComplete((answer, error) -> {
