@@ -182,13 +182,14 @@ final class JavaIdioms {
     failure(LockLostException.class, running);
   }
 
-  public void workHasItsCallersClassLoaderAndNobodysThreadLocals() throws Exception {
+  public void workHasItsCallersClassLoaderAndThreadLocals() throws Exception {
     for (int i = 0; i < 3; i++) {
       var loader = new ClassLoader() {};
       Thread.currentThread().setContextClassLoader(loader);
       expect(loader,
           get(withLock(grant -> completedFuture(Thread.currentThread().getContextClassLoader()))));
-      expect(null, get(withLock(grant -> completedFuture(TENANT.get()))));
+      TENANT.set("tenant " + i);
+      expect(TENANT.get(), get(withLock(grant -> completedFuture(TENANT.get()))));
       expect(null, get(
           client.withLockAsync(name, OPTIONS, g -> completedFuture(TENANT.get()), Runnable::run)));
     }

@@ -101,8 +101,8 @@ public final class Client implements AutoCloseable {
    * Acquires the lock without blocking, calls {@code work}, and releases the lock when the stage
    * that {@code work} returns is complete. The work is called on a new thread that is never reused,
    * so it may block. That is a daemon thread, which doesn't keep the JVM running. It has the
-   * caller's context class loader, and inherits no {@link InheritableThreadLocal} values. If it
-   * can't be started, the lock is released and the future fails with {@link OutOfMemoryError}.
+   * caller's context class loader and {@link InheritableThreadLocal} values. If it can't be
+   * started, the lock is released and the future fails with {@link OutOfMemoryError}.
    *
    * <p>The returned future completes after the release, with the outcome of the work. Work that
    * throws or returns null has failed. If the lock was lost, the future fails with {@link

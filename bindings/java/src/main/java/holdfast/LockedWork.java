@@ -9,6 +9,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Function;
 import java.util.function.Supplier;
 
@@ -26,12 +27,16 @@ final class LockedWork<T> {
     this.executor = Objects.requireNonNull(executor, "executor");
   }
 
-  /** The default executor. Work may interrupt its thread later, when a pool would reuse it. */
+  /**
+   * The default executor, for one task. Work may interrupt its thread later, when a pool would
+   * reuse it. The caller creates the thread, which therefore inherits that caller's context.
+   */
   static Executor newThread() {
-    ClassLoader callersLoader = Thread.currentThread().getContextClassLoader();
+    var submitted = new AtomicReference<Runnable>();
+    var thread = new Thread(() -> submitted.get().run(), "holdfast-work");
+    thread.setDaemon(true);
     return task -> {
-      Thread thread = Threads.daemons("holdfast-work").newThread(task);
-      thread.setContextClassLoader(callersLoader);
+      submitted.set(task);
       thread.start();
     };
   }
