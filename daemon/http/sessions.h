@@ -45,11 +45,10 @@ locks::Refusal refuse_other_cell(const Exchange& exchange, const SessionId& sess
 // then, so a stale read is new enough, and saves a confirm round.
 kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session,
                                           bool has_priority = true);
-// The fields that say for how long the session is valid, and what it holds.
 // How much longer than kRepeatForMs a renewal may wait for a slow leader. Only a client that
 // overlaps its attempts asks for that: others need the prompt 503 to try another node.
 int64_t renewal_wait_ms(const Exchange& exchange);
-
+// The fields that say for how long the session is valid, and what it holds.
 void write_renewal(rpc::JsonWriter& out, const SessionId& session, const LeaseInfo& lease);
 
 }  // namespace holdfast::daemon::http
