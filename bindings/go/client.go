@@ -30,6 +30,8 @@ type Client struct {
 	idle  map[terms][]*Session // the most recently used one is last
 	held  map[*Session]bool
 	calls list.List // of context.CancelFunc: Close cancels the calls that are under way
+
+	withdrawal chan struct{} // closed when the latest one is complete; nil before the first
 }
 
 // Connect checks the configuration. It sends nothing: the first lock does.
@@ -152,7 +154,7 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 		return nil, because(ErrLocked, err)
 	}
 	if err != nil && ctx.Err() != nil && s.lease.err() == nil {
-		go c.recycle(s)
+		c.recycle(s)
 		return nil, err
 	}
 	c.mutex.Lock()
@@ -169,8 +171,25 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 	return nil, err
 }
 
-// session takes the newest idle one, so that those of a burst end.
+// session tries again after a withdrawal, whose session may be what has exhausted the lease quota.
 func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
+	c.mutex.Lock()
+	withdrawal := c.withdrawal
+	c.mutex.Unlock()
+	s, err := c.reuseOrOpen(ctx, t)
+	if withdrawal == nil || !hasCode(err, "resourceExhausted") {
+		return s, err
+	}
+	select {
+	case <-withdrawal:
+		return c.reuseOrOpen(ctx, t)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// reuseOrOpen takes the newest idle session, so that those of a burst end.
+func (c *Client) reuseOrOpen(ctx context.Context, t terms) (*Session, error) {
 	files := c.cell.pool.credentials.current()
 	c.mutex.Lock()
 	for len(c.idle[t]) > 0 {
@@ -212,13 +231,20 @@ func (c *Client) adopt(l *lease) {
 // recycle keeps the session of an abandoned acquire once that is withdrawn. The cancel has a higher
 // seq, so the cell rejects any copy of the acquire that arrives later.
 func (c *Client) recycle(s *Session) {
-	ctx, cancel := context.WithTimeout(c.ctx, shorter(s.lease.ttl, withdrawWithin))
-	defer cancel()
-	if s.withdraw(ctx) == nil {
-		c.keepIdle(s, longestSpare)
-	} else {
-		c.discard(s, true)
-	}
+	withdrawal := make(chan struct{})
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.withdrawal = withdrawal
+	go func() {
+		defer close(withdrawal)
+		ctx, cancel := context.WithTimeout(c.ctx, shorter(s.lease.ttl, withdrawWithin))
+		defer cancel()
+		if s.withdraw(ctx) == nil {
+			c.keepIdle(s, longestSpare)
+		} else {
+			c.discard(s, true)
+		}
+	}()
 }
 
 // keepIdle takes a session that surely holds nothing and waits for nothing.

@@ -1,10 +1,10 @@
 // The sessions of a client, from their opening to their deletion.
 "use strict";
 
-const { scoped } = require("./abort.js");
+const { abortable, scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS } = require("./cell.js");
 const { Changes } = require("./changes.js");
-const { closed, lost } = require("./errors.js");
+const { closed, hasCode, lost } = require("./errors.js");
 const { Lease } = require("./lease.js");
 
 // An idle session is kept for its TTL, and at most for so long.
@@ -27,14 +27,32 @@ class Pool {
     this._byAge = [];
     /** @type {Set<Promise<unknown>>} */
     this._deletions = new Set();
+    /** @type {Promise<unknown> | undefined} the latest one */
+    this._withdrawal = undefined;
     this._isClosed = false;
+  }
+
+  /**
+   * Tries again after a withdrawal, whose session may be what has exhausted the lease quota.
+   * @param {import("./lease.js").Terms} terms
+   * @param {import("./abort.js").Scope} signal
+   */
+  async take(terms, signal) {
+    const withdrawal = this._withdrawal;
+    try {
+      return await this._reuseOrOpen(terms, signal);
+    } catch (error) {
+      if (!withdrawal || !hasCode(error, "resourceExhausted")) throw error;
+      await abortable(withdrawal, signal);
+      return this._reuseOrOpen(terms, signal);
+    }
   }
 
   /**
    * @param {import("./lease.js").Terms} terms
    * @param {import("./abort.js").Scope} signal
    */
-  async take(terms, signal) {
+  async _reuseOrOpen(terms, signal) {
     const files = this._cell.credentials.current();
     for (let i = this._byAge.length - 1; i >= 0; i--) {
       const { ttlMs, minHoldMs } = this._byAge[i].lease.terms;
@@ -75,9 +93,9 @@ class Pool {
       return;
     }
     const limit = this._cell.within(WITHDRAW_WITHIN_MS);
-    this._cell.inBackground(() =>
+    this._withdrawal = this._cell.inBackground(() =>
       scoped([session.lease.signal], (signal) => session.withdraw(signal), limit)
-        .then(() => this.keepIdle(session, LONGEST_SPARE_MS), () => this.discard(session)));
+        .then(() => this.keepIdle(session, LONGEST_SPARE_MS), () => { this.discard(session); }));
   }
 
   /**

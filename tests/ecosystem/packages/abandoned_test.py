@@ -80,6 +80,31 @@ def test_the_session_of_an_acquire_that_timed_out_is_reused(start, gateway, api,
     api.wait_waiters(name, 0)
 
 
+def test_a_retry_at_the_lease_quota_waits_for_the_withdrawal(start, gateway, api, name):
+    client = start(gateway.address)
+    api.open().hold(name)
+
+    def is_granted():
+        ttl, is_refused, since = next(TTLS_MS), threading.Event(), len(gateway.steps)
+
+        def at_the_quota(step, forward):
+            if step == "open":
+                is_refused.set()
+                return 429, b'{"error":{"code":"resourceExhausted","message":"quota"}}'
+            if step == "cancel":
+                is_refused.wait(120)
+            return forward()
+        gateway.rule = lambda step, forward: forward()
+        call = client.lock(name, ttl=ttl)
+        wait_for(lambda: "acquire" in gateway.steps[since:], "the client acquires", 60)
+        gateway.rule = at_the_quota
+        call.cancel()
+        wait_for(lambda: "cancel" in gateway.steps[since:], "the client withdraws", 60)
+        return client.lock(name + "2", ttl=ttl).reply().kind == "ok"
+    wait_for(is_granted, "the retry gets the withdrawn session", 20)
+    assert client.lock(name + "3").reply().kind == "failed"
+
+
 @pytest.mark.parametrize("is_granted", [False, True])
 def test_a_reused_session_gets_no_lock_from_its_cancelled_acquire(
         start, gateway, api, name, is_granted):

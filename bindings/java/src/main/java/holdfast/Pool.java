@@ -24,13 +24,23 @@ final class Pool {
   private final Map<Session, Future<?>> idle = new HashMap<>();
   private final ArrayDeque<Session> byAge = new ArrayDeque<>(); // so that those of a burst end
   private final Set<CompletableFuture<?>> deletions = new HashSet<>();
+  private CompletableFuture<?> withdrawal; // the latest one, or null
   private boolean isClosed;
 
   Pool(Cell cell) {
     this.cell = cell;
   }
 
+  /** Tries again after a withdrawal, whose session may be what has exhausted the lease quota. */
   CompletableFuture<Session> take(Lease.Terms terms, Scope scope) {
+    CompletableFuture<?> awaited = withdrawal;
+    return reuseOrOpen(terms, scope).exceptionallyCompose(error ->
+        awaited != null && HoldfastException.hasCode(error, "resourceExhausted")
+            ? scope.bound(awaited).thenCompose(done -> reuseOrOpen(terms, scope))
+            : CompletableFuture.failedFuture(error));
+  }
+
+  private CompletableFuture<Session> reuseOrOpen(Lease.Terms terms, Scope scope) {
     if (scope.reason() != null) {
       return CompletableFuture.failedFuture(scope.reason());
     }
@@ -75,13 +85,14 @@ final class Pool {
    * so the cell rejects any copy of the acquire that arrives later.
    */
   void recycle(Session session) {
-    cell.within(WITHDRAW_WITHIN_MS, session.lease.scope).run(session::withdraw)
-        .whenComplete((done, error) -> {
+    withdrawal = cell.within(WITHDRAW_WITHIN_MS, session.lease.scope).run(session::withdraw)
+        .handle((done, error) -> {
           if (error == null) {
             keepIdle(session, LONGEST_SPARE_MS);
           } else {
             discard(session);
           }
+          return null;
         });
   }
 
