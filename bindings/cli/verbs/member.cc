@@ -26,6 +26,7 @@ constexpr milliseconds kDefaultWait{600'000};
 // Another change that is under way, and a new leader that has yet to hear from the others, are over
 // by then.
 constexpr milliseconds kSettled{5'000};
+constexpr milliseconds kVoterChangeTimeout{30'000};
 
 struct Named {
   uint64_t id = 0;
@@ -38,6 +39,14 @@ Named parse_named(const std::string& text) {
   const auto typed = rpc::parse_member(text, why);
   if (!typed) throw UsageError(why);
   return {typed->id, typed->address.text()};
+}
+
+// A change of voters takes several writes in a row (P9). On slow disks, it would exceed the default
+// timeout even though ordinary requests don't.
+Cell connect_for_voter_change(const Context& context) {
+  CellOptions options = context.cell_options();
+  if (!context.globals.timeout_was_typed) options.request_timeout = kVoterChangeTimeout;
+  return Cell::connect(options);
 }
 
 void print(Context& context, const Membership& membership) {
@@ -188,7 +197,7 @@ int replace(Context& context, const ReplaceOptions& options) {
                      std::to_string(next.id) + " again");
   }
   const auto until = steady_clock::now() + options.wait.value_or(kDefaultWait);
-  Cell cell = context.connect();
+  Cell cell = connect_for_voter_change(context);
   const auto tell = [&](const std::string& what) { note_unless_quiet(context, what); };
   const std::string id = std::to_string(next.id);
   const CellStatus status = cell.status();
@@ -278,11 +287,11 @@ void add_named(Verbs& verbs, CLI::App* group, const char* name, const char* desc
 }
 
 void promote_node(Context& context, uint64_t id) {
-  print(context, context.connect().promote_member(id));
+  print(context, connect_for_voter_change(context).promote_member(id));
 }
 
 void remove_node(Context& context, uint64_t id) {
-  Cell cell = context.connect();
+  Cell cell = connect_for_voter_change(context);
   const CellStatus before = cell.status();
   print(context, cell.remove_member(id));
   remind_of_ban(context, before, id);
@@ -305,7 +314,8 @@ void add_member(Verbs& verbs) {
   CLI::App* group = verbs.add_group(
       "member", "Add, promote, remove, replace nodes of the cell",
       "Changes are made one at a time, and each prints the resulting membership. A change\n"
-      "that would leave the cell without a majority is refused (exit 1).\n"
+      "that would leave the cell without a majority is refused (exit 1). For promote,\n"
+      "remove and replace, --timeout defaults to 30s.\n"
       "\nExample:\n"
       "  lockctl member add 4=10.0.0.4:7420");
   add_named(verbs, group, "add", "Add a node as a learner, which doesn't vote",

@@ -81,6 +81,14 @@ def test_a_change_that_times_out_says_that_it_may_still_take_effect():
         wait_for(lambda: voters(cell) == {leader, slow}, "the removal takes effect")
 
 
+def test_the_default_timeout_allows_for_the_test_write_on_slow_disks():
+    with cell_with_disks(1) as (cell, _, _):
+        add_learner(cell, 2)
+        cell.wait_recorded()
+        set_sync_ms(cell, [1], 2500)  # the test write and the change take over 5 s together
+        cell.change("member", "promote", 2)
+
+
 def test_a_replacement_retries_a_step_that_times_out():
     with cell_with_disks(1) as (cell, _, _):
         add_learner(cell, 2)
