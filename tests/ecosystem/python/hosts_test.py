@@ -94,7 +94,7 @@ class Host:
 class Uwsgi(Host):
     def command(self):
         return [unpacked("bin/uwsgi-core"), "--plugin", unpacked("lib/uwsgi/plugins/python3*.so"),
-                "--http-socket", self.address, "--wsgi-file", "hosted_app.py", "--master",
+                "--http-socket", self.address, "--wsgi-file", "hosted_app.py",
                 "--max-requests", "2", "--min-worker-lifetime", "0", *self.options]
 
 
@@ -141,8 +141,8 @@ class Multiprocessing(Host):
 
 
 HOSTS = {
-    "uwsgi": Uwsgi(),  # has no threads on Debian 12; from uWSGI 2.0.27 on, they are the default
-    "uwsgi-threads": Uwsgi("--enable-threads"),
+    "uwsgi": Uwsgi("--master"),  # has no threads on Debian 12; they are the default from 2.0.27 on
+    "uwsgi-threads": Uwsgi("--master", "--enable-threads"),
     "mod_wsgi": ModWsgi("WSGIApplicationGroup %{GLOBAL}"),
     "gunicorn": Gunicorn(),
     "celery": Celery(),
@@ -188,6 +188,12 @@ def test_an_application_survives_a_leader_restart_and_a_recycled_worker(host, lo
         else:
             wait_for(lambda: f"{second} holdfast.client: the leader is node" in host.read("log"),
                      "the new worker logs the client's records", LONG)
+
+
+def test_a_single_uwsgi_process_logs_the_records_of_its_import(local, directory):
+    host = Uwsgi("--enable-threads")
+    with host.running(directory, local.endpoints):
+        wait_for(lambda: "holdfast.client" in host.read("log"), "a record is logged", LONG)
 
 
 def test_mod_wsgis_default_interpreter_runs_the_application_or_names_the_remedy(local, directory):

@@ -23,14 +23,20 @@ def host_allows_threads() -> bool:
     """False where a background Python thread could make uWSGI's workers hang.
 
     Without thread support, uWSGI keeps the GIL while it is idle, and a new worker waits forever to
-    hand it to a thread that it didn't inherit. With thread support, uWSGI forks without taking the
-    GIL or running Python's fork hooks, so a worker inherits any lock that the thread holds.
+    hand it to a thread that it didn't inherit. In an idle worker, the thread could stall while it
+    holds a file lock that the other workers' log handlers need.
+
+    With thread support, uWSGI forks without taking the GIL or running Python's fork hooks, so a
+    worker inherits any lock that the thread holds.
     """
     uwsgi: Any = sys.modules.get("uwsgi")
     try:
         if not uwsgi.has_threads:
             return False
-        forks_workers = uwsgi.worker_id() == 0 and uwsgi.masterpid() in (0, os.getpid())
+        if uwsgi.worker_id() != 0:
+            return True
+        master = uwsgi.masterpid()  # 0: there is none, and this process becomes the first worker
+        forks_workers = master == os.getpid() if master else uwsgi.numproc > 1
     except AttributeError:  # there is no such module, or it is not uWSGI's
         return True
     return not forks_workers
