@@ -132,7 +132,7 @@ struct Message {
       recorded @24 :UInt64;
       mends @49 :Bool;
       isReceiving @53 :Bool;
-      failsDiskTest @55 :Bool;  # only 0.6.0 sets and reads it
+      failsDiskTest @55 :Bool;  # only 0.6.0 acts on it
       lastWriteMs @56 :UInt32;  # 0: an older build doesn't say
     }
     reject @25 :Cmd.Ballot;     # promised

@@ -359,6 +359,10 @@ std::optional<Error> Node::State::refuse_level(base::FeatureLevel needed) const 
       {{"needed", level}, {"level", has}, {"lack", lack}}};
 }
 
+void Node::on_disk_test(bool fails) {
+  state_->replica.on_disk_test(fails);
+}
+
 void Node::on_admin(ClientRef ref, AdminRequest request, Instant now, Effects& fx) {
   State& state = *state_;
   state.follow_role(fx);

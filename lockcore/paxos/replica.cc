@@ -238,6 +238,10 @@ void Replica::on_space(bool is_short, base::Instant now) {
   if (state_->space.set_short(is_short, now)) state_->clocks.hurry(now);
 }
 
+void Replica::on_disk_test(bool fails) {
+  state_->fails_disk_test = fails;
+}
+
 void Replica::set_wall_clock(uint64_t unix_ms, base::Instant now) {
   state_->wall_clocks.set_own(unix_ms, now);
 }

@@ -74,6 +74,9 @@ class Replica {
   void on_state_damaged();  // the same for state.db; see may_discard_state()
   // This node's disk is nearly full, or no longer is; see room().
   void on_space(bool is_short, base::Instant now);
+  // `fails`: the driver's probe of an idle disk hangs or has failed. Only a 0.6.0 leader needs to
+  // know, because it makes no test write before a membership change (P9).
+  void on_disk_test(bool fails);
   // What this machine's wall clock shows. It decides nothing (watch/wall_clocks.h).
   void set_wall_clock(uint64_t unix_ms, base::Instant now);
 

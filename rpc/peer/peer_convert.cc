@@ -182,6 +182,7 @@ struct Fill {
     out.setRecorded(it.recorded.value);
     out.setMends(it.mends);
     out.setIsReceiving(it.is_receiving);
+    out.setFailsDiskTest(it.fails_disk_test);
     out.setLastWriteMs(static_cast<uint32_t>(it.last_write.ms_ceil()));
   }
   void operator()(const paxos::Reject& it) {
@@ -300,6 +301,7 @@ std::optional<paxos::Message> read_kind(Wire::Reader from, std::string& why) {
                                    {it.getRecorded()},
                                    it.getMends(),
                                    it.getIsReceiving(),
+                                   it.getFailsDiskTest(),
                                    base::Duration::from_ms(it.getLastWriteMs())};
     }
     case Wire::REJECT: return paxos::Reject{ballot, read_ballot(from.getReject())};

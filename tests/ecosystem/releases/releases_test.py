@@ -13,6 +13,7 @@ import pytest
 from cell import ROOT, Cell, binary, wait_for
 from load import Load
 from released import LEVELS, PREVIOUS, build_of
+from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 from upgrades import install, levels
 
 NEWER = "daemon/holdfastd"
@@ -92,6 +93,20 @@ def test_up_and_back_under_load_with_each_version_as_the_leader(commit, release)
             load.finish()
         cell.wait_caught_up()
         assert cell.lockctl("check").returncode == 0
+
+
+def test_a_leader_of_the_previous_release_refuses_a_change_that_needs_a_hung_disk():
+    with cell_with_disks(3, "--election", "2s") as (cell, _, _):
+        install(cell, 1, build_of(PREVIOUS) / NEWER)
+        cell.change("leader", "transfer", 1)
+        cell.wait_recorded()
+        set_sync_ms(cell, [2], FOR_EVER)
+        wait_for(lambda: "disk_stalled" in cell.lockctl("-o", "json", "status").stdout,
+                 "node 2 reports its disk", 60, 0.5)
+        cell.kill(3)  # the quorum check before the change now needs a new response from node 2
+        done = cell.lockctl("-o", "json", "member", "remove", 3, timeout=60)
+        error = json.loads(done.stderr)["error"]
+        assert error["code"] == "conflict" and "stalled disk" in error["message"]
 
 
 def test_waits_are_listed_under_an_older_leader(release):

@@ -101,8 +101,9 @@ bool same(const paxos::Heartbeat& a, const paxos::Heartbeat& b) {
 }
 bool same(const paxos::HeartbeatReply& a, const paxos::HeartbeatReply& b) {
   return std::tie(a.ballot, a.confirm, a.chosen_upto, a.applied, a.recorded, a.mends,
-                  a.last_write) ==
-         std::tie(b.ballot, b.confirm, b.chosen_upto, b.applied, b.recorded, b.mends, b.last_write);
+                  a.fails_disk_test, a.last_write) == std::tie(b.ballot, b.confirm, b.chosen_upto,
+                                                               b.applied, b.recorded, b.mends,
+                                                               b.fails_disk_test, b.last_write);
 }
 bool same(const paxos::Reject& a, const paxos::Reject& b) {
   return std::tie(a.ballot, a.promised) == std::tie(b.ballot, b.promised);
