@@ -172,6 +172,7 @@ void report_when_renewed(rpc::EventLoop& loop, std::deque<Client>& clients) {
 
 [[noreturn]] void run_crowd(const Location& location, size_t count) {
   Shared shared{.options = {location.endpoints}, .links = link_setup(location)};
+  shared.fx.wants_log = false;  // as in a C++ program without HOLDFAST_LOG or on_log()
   std::deque<Client> clients;
   uint64_t turn = 0;
   shared.loop.set_turn_end([&] {

@@ -329,11 +329,15 @@ struct Effects {
   std::vector<Completion> completions;
   std::vector<SessionEvent> session_events;
   bool shut_down = false;  // all is said: the driver may end
+  // Set by the driver. False: the log has no destination, so records need not be formatted.
+  bool wants_log = true;
 
   void complete(Ref ref, Outcome&& outcome) {
     if (ref != 0) completions.push_back({ref, std::move(outcome)});
   }
-  void log(LogLevel level, std::string text) { log_records.push_back({level, std::move(text)}); }
+  void log(LogLevel level, std::string text) {
+    if (wants_log) log_records.push_back({level, std::move(text)});
+  }
   void clear() {
     connects.clear();
     relays.clear();

@@ -61,6 +61,7 @@ void ClientLog::set_callback(LogLevel level, Callback callback) {
   if (is_closed_) return;
   callback_level_ = level;
   callback_queue_.swap(queue);
+  has_callback_ = callback_queue_ != nullptr;
   if (queue != nullptr) queue->close();
 }
 

@@ -5,6 +5,7 @@
 
 #include <holdfast/holdfast.h>
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -26,12 +27,14 @@ class ClientLog {
   void set_callback(LogLevel level, Callback callback);
 
   // -- on the engine's thread ---------------------------------------------------------------------
+  bool has_destination() const { return stderr_level_.has_value() || has_callback_; }
   void write(LogLevel level, std::string_view text);
   // Gives the destinations a moment for the remaining records. No callback begins after that.
   void close();
 
  private:
   const std::optional<LogLevel> stderr_level_;
+  std::atomic<bool> has_callback_ = false;  // every event reads it, without the mutex
   std::mutex mutex_;
   // Under the mutex.
   LogLevel callback_level_ = LogLevel::warning;

@@ -74,6 +74,7 @@ class Engine {
   auto with_core(Event event) {
     Effects& fx = effects_;
     fx.clear();
+    fx.wants_log = log_.has_destination();
     event_time_ = rpc::boottime_now();
     if constexpr (std::is_void_v<decltype(event(core_, base::Instant{}, fx))>) {
       event(core_, event_time_, fx);

@@ -81,6 +81,15 @@ TEST_CASE_FIXTURE(Reporting, "client log: an outage names each endpoint's error"
   }
 }
 
+TEST_CASE_FIXTURE(Reporting,
+                  "client log: without a destination, a loss has a cause but no record") {
+  wants_log = false;
+  log.clear();
+  advance_unreachable(10'000);
+  CHECK(log.empty());
+  CHECK(held->loss_cause().ends_with(kAllRefused));
+}
+
 TEST_CASE_FIXTURE(Reporting, "client log: a pause is blamed on this process, and not on the cell") {
   pause_process(20'000);
   REQUIRE(held->loss());

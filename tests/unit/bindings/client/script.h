@@ -36,6 +36,7 @@ class Script {
   template <class Event>
   auto with(Event event) {
     Effects fx;
+    fx.wants_log = wants_log;
     if constexpr (std::is_void_v<decltype(event(fx))>) {
       event(fx);
       take(fx);
@@ -217,6 +218,7 @@ class Script {
   std::vector<Sent> sent;                     // and neither answered nor dropped
   std::map<Ref, Outcome> outcomes;
   std::vector<SessionEvent> events;
+  bool wants_log = true;
   std::vector<Effects::LogRecord> log;
   std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
   std::set<ConnectionId> detours;

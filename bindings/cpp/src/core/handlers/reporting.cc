@@ -35,22 +35,26 @@ std::string address_of(const CoreState& s, ConnectionId connection) {
 // -- leases and holds -----------------------------------------------------------------------------
 
 void on_jeopardy(CoreState& s, const Session& session, Effects& fx) {
+  if (!fx.wants_log) return;
   fx.log(LogLevel::warning, fmt::format("renewal is overdue for {}, {} left: {}",
                                         subject(s, session), seconds_text(session.deadline - s.now),
                                         s.causes.of_late_renewal(session, s.now)));
 }
 
 void on_suspended(CoreState& s, const Session& session, Effects& fx) {
+  if (!fx.wants_log) return;
   fx.log(LogLevel::warning, fmt::format("suspended {} for up to {}: {}", subject(s, session),
                                         seconds_text(session.lost_at() - s.now),
                                         s.causes.of_late_renewal(session, s.now)));
 }
 
 void on_recovered(CoreState& s, const Session& session, Effects& fx) {
+  if (!fx.wants_log) return;
   fx.log(LogLevel::info, fmt::format("recovered {}: a renewal succeeded", subject(s, session)));
 }
 
 void on_lost(CoreState& s, const Session& session, const Failure& why, Effects& fx) {
+  if (!fx.wants_log) return;
   const bool is_handled = session.has_loss_handler || s.holds.all_have_loss_handlers(session.id);
   fx.log(is_handled ? LogLevel::info : LogLevel::warning,
          fmt::format("lost {}: {}", subject(s, session), why.message));
@@ -61,6 +65,7 @@ void on_lost(CoreState& s, const Session& session, const Failure& why, Effects& 
 void on_leader(CoreState& s, Effects& fx) {
   const KnownNode& leader = *s.router.presumed_node();
   const uint64_t before = std::exchange(s.reported_leader, leader.id);
+  if (!fx.wants_log) return;
   const std::string node = fmt::format("node {} at {}", leader.id, leader.address);
   if (before == 0) {
     fx.log(LogLevel::debug, "the leader is " + node);
@@ -72,11 +77,13 @@ void on_leader(CoreState& s, Effects& fx) {
 }
 
 void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx) {
+  if (!fx.wants_log) return;
   fx.log(LogLevel::debug, fmt::format("connected to {}{}", address_of(s, connection),
                                       route == Route::kDirect ? "" : " through another node"));
 }
 
 void on_disconnected(CoreState& s, ConnectionId connection, const std::string& why, Effects& fx) {
+  if (!fx.wants_log) return;
   fx.log(LogLevel::debug, "no connection to " + with_address(address_of(s, connection), why));
 }
 
