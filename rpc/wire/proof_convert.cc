@@ -45,12 +45,13 @@ kj::Exception refused_entry(base::ErrorCode code, const std::string& why) {
 
 std::optional<base::Error> read_refused_entry(const kj::Exception& exception) {
   constexpr std::string_view kRemote = "remote exception: ";
+  constexpr std::string_view kColon = ": ";
   std::string_view text = exception.getDescription().cStr();
   while (text.starts_with(kRemote)) text.remove_prefix(kRemote.size());
   for (const auto code : {base::ErrorCode::kUnauthenticated, base::ErrorCode::kPermissionDenied}) {
-    const std::string prefix = std::string(base::error_code_name(code)) + ": ";
-    if (!text.starts_with(prefix)) continue;
-    return base::Error{code, std::string(text.substr(prefix.size())), {}};
+    const std::string_view name = base::error_code_name(code);
+    if (!text.starts_with(name) || !text.substr(name.size()).starts_with(kColon)) continue;
+    return base::Error{code, std::string(text.substr(name.size() + kColon.size())), {}};
   }
   return std::nullopt;
 }

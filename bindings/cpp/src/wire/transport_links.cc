@@ -184,7 +184,10 @@ kj::Promise<Transport::Way> Transport::dial(Link& link, const rpc::Address& addr
   return rpc::dial(port_, address, link.order)
       .then([this, &link](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
         link.is_reached = true;
-        if (link.race) tried_.on_reached(link.race->address, rpc::reached_address(*stream));
+        // Only a host name can have other addresses to try.
+        if (link.race && !rpc::numeric(link.address)) {
+          tried_.on_reached(link.race->address, rpc::reached_address(*stream));
+        }
         if (link.is_local || !setup_.credentials) return Way{kj::mv(stream)};
         add_event(Progress{link.id});
         if (!link.files.openssl) {
