@@ -16,7 +16,8 @@ from cell import wait_for
 from crowds import Helpers, judge
 from fault_trials import misses_target, summarize
 from holdfast_service import HoldfastService
-from report import Result, table
+from peer_service import PeerService
+from report import Result, as_json, table
 from rows import ROWS
 from workers import answers
 
@@ -40,6 +41,34 @@ def test_two_builds_take_turns_and_a_peer_takes_its_rounds_between_them():
         [("zk", pairs), ("zk", pairs)],
         [("against", pairs), ("holdfast", pairs), ("against", run), ("holdfast", run)],
         [("holdfast", transfer), ("against", transfer)]]
+
+
+def test_etcd_through_its_leader_has_its_own_stage_without_failovers():
+    run, kill, stop = ([ROW[name]] for name in ("run", "failover-kill", "failover-stop"))
+    assert plan(run + kill + stop, 1, 1, ("etcd", "etcdLeader")) == [
+        [("etcd", run), ("etcd", kill), ("etcd", stop)], [("etcdLeader", run)]]
+
+
+def test_etcd_through_its_leader_has_a_ratio_but_no_target():
+    renewals = result("renew-64", holdfast=[100], etcd=[20], etcdLeader=[200])
+    row = json.loads(as_json([renewals], [], {}))["rows"][0]
+    assert (row["etcdRatio"], row["etcdTarget"]) == (5, 2)
+    assert (row["etcdLeaderRatio"], row["etcdLeaderTarget"], row["pass"]) == (0.5, None, True)
+
+
+@pytest.mark.parametrize("column, endpoints, leader_flags", [
+    ("etcd", "a:1,c:3,b:2", 0), ("etcdLeader", "b:2", 1)])
+def test_etcds_clients_get_the_endpoints_of_their_column(column, endpoints, leader_flags, tmp_path,
+                                                         monkeypatch):
+    service = PeerService(column, "etcd", tmp_path, 1)
+    (service.directory / "data/etcd").mkdir(parents=True)
+    (service.directory / "data/etcd/eps").write_text("a:1,b:2,c:3\n", encoding="utf-8")
+    driver = service.directory / "etcdbench"
+    driver.write_text("""#!/bin/sh\nprintf '{"arguments": "%s"}' "$*"\n""", encoding="utf-8")
+    driver.chmod(0o755)
+    monkeypatch.setattr("peer_service.etcd_leads", lambda host, _: host == "b")
+    assert service.endpoints() == endpoints
+    assert service.figures("renew-64")["arguments"].split().count("-leader") == leader_flags
 
 
 @pytest.mark.parametrize("name, commit, ours, theirs, verdict", [

@@ -33,8 +33,10 @@ def zookeeper_leads(host, port):
 
 
 class PeerService:
-    def __init__(self, name, title, directory, seconds):
-        self.name = name
+    def __init__(self, column, title, directory, seconds):
+        self.column = column  # a key of PEER_TITLES
+        self.is_leader_only = column == "etcdLeader"
+        self.name = "etcd" if self.is_leader_only else column
         self.title = title
         self.directory = directory / "peers"
         self.seconds = seconds
@@ -104,7 +106,7 @@ class PeerService:
         self.is_up = False
 
     def measure(self, row, shared):
-        work = getattr(row, self.name)
+        work = row.workload(self.column)
         if not self.is_up or self.is_hurt or self.setting != row.setting:
             # A stopped leader is noticed by a timeout, so a cold JVM does as well.
             self.start(warm=work != "failover-stop", setting=row.setting)
@@ -119,30 +121,32 @@ class PeerService:
     def figures(self, work):
         if work == "gateway":
             return {"pairs_s": subprocess.check_output(
-                [binary("tests/bench/http_pairs"), "etcd", self.leader_last(), str(HTTP_CLIENTS),
+                [binary("tests/bench/http_pairs"), "etcd", self.endpoints(), str(HTTP_CLIENTS),
                  str(self.seconds)])}
         if work == "etcdctl":
             return {"ms": command_ms(
-                ["etcdctl", "--endpoints", self.leader_last(), "lock", "x", "true"], self.seconds)}
+                ["etcdctl", "--endpoints", self.endpoints(), "lock", "x", "true"], self.seconds)}
         if work == "kazoo":
             return {"us": subprocess.check_output(
-                [sys.executable, "-B", PYTHON_PROBES, "kazoo_pair", self.leader_last(),
+                [sys.executable, "-B", PYTHON_PROBES, "kazoo_pair", self.endpoints(),
                  str(self.seconds)])}
-        figures = json.loads(self.peers("bench", self.name, work))
+        options = ["-leader"] if self.is_leader_only else []
+        figures = json.loads(self.peers("bench", self.name, work, "1", *options))
         if figures.get("pairs_s"):
             figures["p50_ms"] = figures["acq_p50_us"] / 1000
             figures["p99_ms"] = figures["acq_p99_us"] / 1000
             figures["cpu_us"] = figures["drv_cpu_s"] * 1e6 / (figures["pairs_s"] * figures["secs"])
         return figures
 
-    def leader_last(self) -> str:
-        """All endpoints. The drivers in peers/ put them in this order themselves."""
+    def endpoints(self) -> str:
+        """The leader is the last or the only one. The drivers in peers/ find it themselves."""
         leads = {"etcd": etcd_leads, "zk": zookeeper_leads}[self.name]
         addresses = (self.directory / "data" / self.name / "eps").read_text().strip().split(",")
         for address in addresses:
             host, port = address.split(":")
             if leads(host, int(port)):
-                return ",".join([*(other for other in addresses if other != address), address])
+                followers = [other for other in addresses if other != address]
+                return address if self.is_leader_only else ",".join([*followers, address])
         raise RuntimeError(f"no node of {self.title} leads")
 
     def peers(self, *args):

@@ -7,7 +7,7 @@ import pathlib
 import re
 import statistics
 
-PEER_TITLES = {"etcd": "etcd", "zk": "ZooKeeper"}
+PEER_TITLES = {"etcd": "etcd", "etcdLeader": "etcd, leader only", "zk": "ZooKeeper"}
 AS_GOOD = 0.9  # two runs of one build differ by so much
 
 
@@ -31,7 +31,7 @@ class Result:
     def __init__(self, row, against=None):
         self.row = row
         self.against = against
-        self.samples = {"holdfast": [], "against": [], "etcd": [], "zk": []}
+        self.samples = {service: [] for service in ("holdfast", "against", *PEER_TITLES)}
         self.lacking = set()  # the services that don't have this feature
         self.failed = {}  # by service: why it gave no sample
         self.latencies = []  # of Holdfast's runs of `lockctl bench`
@@ -53,7 +53,7 @@ class Result:
     def target(self, other):
         """The least ratio that passes, or 0."""
         if other != "against":
-            return getattr(self.row, "times_" + other)
+            return {"etcd": self.row.times_etcd, "etcdLeader": 0, "zk": self.row.times_zk}[other]
         if self.row.unit == "x" or not self.against:
             return 0  # a quotient grows when its divisor gets better, so only its limit counts
         if self.row.is_noisy:

@@ -44,6 +44,12 @@ class Row:
     def is_rate(self):
         return self.unit == "1/s"
 
+    def workload(self, peer: str) -> str:
+        """Empty if this row doesn't measure the peer."""
+        if peer == "etcdLeader":  # a client with one endpoint can't fail over
+            return "" if self.etcd.startswith("failover") else self.etcd
+        return {"etcd": self.etcd, "zk": self.zk}[peer]
+
 
 def _spaced(number):
     return f"{number:,}".replace(",", " ")
