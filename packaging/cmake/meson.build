@@ -9,11 +9,13 @@ installed_config = configure_file(input: 'holdfast-config.cmake.in', output: 'in
   configuration: {
     'here': get_option('prefix') / cmake_dir,
     'headers': get_option('prefix') / get_option('includedir'),
-    'library': get_option('prefix') / get_option('libdir') / library_file,
+    'libdir': get_option('prefix') / get_option('libdir'),
+    'library': library_file,
     'soname': soname})
 install_data(installed_config, rename: 'holdfast-config.cmake', install_dir: cmake_dir)
 configure_file(input: 'holdfast-config.cmake.in', output: '@BASENAME@', configuration: {
   'here': meson.current_build_dir(),
   'headers': meson.project_source_root() / 'bindings/cpp/include',
-  'library': holdfast_lib.full_path(),
+  'libdir': import('fs').parent(holdfast_lib.full_path()),
+  'library': library_file,
   'soname': soname})

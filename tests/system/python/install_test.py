@@ -98,3 +98,27 @@ install(IMPORTED_RUNTIME_ARTIFACTS holdfast::holdfast LIBRARY DESTINATION lib)
     run("cmake", "--install", tmp_path, "--prefix", tmp_path / "shipped")
     shipped = (tmp_path / "shipped/lib/libholdfast.so.1").resolve(strict=True)
     assert shipped.is_relative_to(tmp_path.resolve())
+
+
+@pytest.mark.skipif(not shutil.which("cmake"), reason="needs cmake")
+@pytest.mark.parametrize("linked", ["prefix", "libdir", "package"])
+def test_cmake_keeps_a_symbolic_link_in_the_paths_that_it_covers(root, tmp_path, linked):
+    """A program's run path is the library's directory, and must follow /opt/holdfast/current."""
+    prefix = installed(root, "include/holdfast/holdfast.h").parents[2]
+    package = installed(root, "cmake/holdfast").relative_to(prefix)
+    libdir = package.parents[1]
+    current = tmp_path / "current"
+    part = {"prefix": ".", "libdir": libdir, "package": package}[linked]
+    (current / part).parent.mkdir(parents=True, exist_ok=True)
+    (current / part).symlink_to(prefix / part)
+    (tmp_path / "CMakeLists.txt").write_text("""cmake_minimum_required(VERSION 3.21)
+project(first NONE)
+find_package(holdfast REQUIRED)
+file(GENERATE OUTPUT found CONTENT "$<TARGET_FILE_DIR:holdfast::holdfast>
+$<TARGET_PROPERTY:holdfast::holdfast,INTERFACE_INCLUDE_DIRECTORIES>")
+""")
+    run("cmake", "-G", "Ninja", "-S", tmp_path, "-B", tmp_path,
+        f"-Dholdfast_DIR={current / package}")
+    assert (tmp_path / "found").read_text().splitlines() == [
+        str((prefix if linked == "package" else current) / libdir),
+        str((current if linked == "prefix" else prefix) / "include")]
