@@ -77,12 +77,14 @@ INCLUDE = re.compile(r'^\s*#\s*include\s+(["<])([^">]+)[">]')
 
 def list_files(root):
     """Tracked files and new ones that git doesn't ignore; all files where git won't answer."""
-    git = subprocess.run(
-        ["git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
-        capture_output=True, text=True, check=False)
-    if git.returncode == 0:
-        names = set(git.stdout.split("\0")) - {""}
-        return sorted(n for n in names if os.path.isfile(os.path.join(root, n)))
+    # The source tarball may be unpacked inside another repository, which ignores all of it.
+    if os.path.exists(os.path.join(root, ".git")):
+        git = subprocess.run(
+            ["git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
+            capture_output=True, text=True, check=False)
+        if git.returncode == 0:
+            names = set(git.stdout.split("\0")) - {""}
+            return sorted(n for n in names if os.path.isfile(os.path.join(root, n)))
     found = []
     for directory, subdirs, names in os.walk(root):
         subdirs[:] = [d for d in subdirs
