@@ -21,6 +21,30 @@ import notices
 
 Json = dict[str, Any]
 
+# Without this component, Trivy skips all Debian packages and reports no vulnerabilities.
+DEBIAN = {"type": "operating-system", "bom-ref": "debian-12", "name": "debian", "version": "12",
+          "description": "The origin of the bundled Debian packages"}
+# SPDX expressions for the code that is bundled, by source package. Debian's copyright files don't
+# use SPDX identifiers, and also cover build scripts, tests and documentation.
+LICENCES = {
+    "boost1.74": "BSL-1.0",
+    "capnproto": "MIT",
+    "cli11": "BSD-3-Clause",
+    "fmtlib": "MIT",
+    "libuv1": "MIT AND BSD-2-Clause AND ISC",
+    "mimalloc": "MIT",
+    "nlohmann-json3": "MIT",
+    "openssl": "Apache-2.0",
+    "prometheus-cpp": "MIT",
+    "pybind11": "BSD-3-Clause",
+    "spdlog": "MIT",
+    "sqlite3": "blessing",
+    "tomlplusplus": "MIT",
+    "utf8proc": "MIT AND Unicode-DFS-2015",
+    "xxhash": "BSD-2-Clause",
+    "zlib": "Zlib",
+}
+
 
 def sha256(file: Path) -> str:
     return hashlib.sha256(file.read_bytes()).hexdigest()
@@ -37,14 +61,23 @@ def bundled_in(file: Path) -> list[tuple[str, str]]:
             member = archive.extractfile(f"{file.name.removesuffix('.tar.gz')}/BUNDLED")
             assert member
             return notices.read(member.read().decode())
-    return []  # the Go, Node and Java clients have no dependencies
+    return []  # the source tarball and the Go, Node and Java clients bundle nothing
+
+
+def licence_of(name: str) -> Json:
+    if name not in LICENCES:
+        sys.exit(f"{name} is bundled, but has no SPDX licence: add it to LICENCES in "
+                 "packaging/portable/make_index.py")
+    spdx = LICENCES[name]
+    return {"expression": spdx} if " " in spdx else {"license": {"id": spdx}}
 
 
 def library(name: str, version: str) -> Json:
     coordinates = f"{name}@{quote(version, safe=':')}"
     purl = (f"pkg:deb/debian/{coordinates}?arch=source&distro=debian-12" if "-" in version
             else f"pkg:conda/{coordinates}?channel=conda-forge")
-    return {"type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl}
+    return {"type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl,
+            "licenses": [licence_of(name)]}
 
 
 def sbom(version: str, files: list[Path]) -> Json:
@@ -66,7 +99,8 @@ def sbom(version: str, files: list[Path]) -> Json:
             "component": {"type": "application", "bom-ref": "holdfast", "name": "holdfast",
                           "version": version, "licenses": [{"license": {"id": "Apache-2.0"}}],
                           "components": described}},
-        "components": sorted(libraries.values(), key=lambda each: (each["name"], each["version"])),
+        "components": [
+            *sorted(libraries.values(), key=lambda each: (each["name"], each["version"])), DEBIAN],
         "dependencies": [{"ref": ref, "dependsOn": refs} for ref, refs in needs.items()],
     }
 
