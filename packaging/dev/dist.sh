@@ -86,7 +86,7 @@ dist_wheels() {
 }
 
 dist_packages() {
-  say "making the Go module, the npm package and the jar"
+  say "making the Go module, the npm package and the jars"
   install -D -m 644 -t "$staged/holdfast-go-$version" "$root"/bindings/go/{*.go,go.mod,README.md} \
     "$root/LICENSE"
   pack_directory "holdfast-go-$version"
@@ -101,6 +101,21 @@ dist_packages() {
     -Dmaven.repo.local=/usr/share/maven-repo -Dproject.build.outputTimestamp="$SOURCE_DATE_EPOCH" \
     compiler:compile jar:jar || die "Maven failed"
   cp "$staged"/java/target/*.jar "$staged/done"
+  local sources="$staged/java/src/main/java"
+  install -D -m 644 -t "$sources/META-INF" "$root/LICENSE"
+  find "$sources" -type f -printf '%P\n' | LC_ALL=C sort >"$staged/sources.list"
+  env -C "$sources" jar --create --no-manifest --file "$staged/done/holdfast-$version-sources.jar" \
+    --date "$(date --utc --date="@$SOURCE_DATE_EPOCH" +%FT%TZ)" "@$staged/sources.list"
+}
+
+dist_source() {
+  local name="holdfast-$version-source"
+  say "making the source tarball"
+  mkdir "$staged/$name"
+  # An untracked file may be private, such as a key from `lockctl init`.
+  source_files --tracked | tar -C "$root" --null -T - --hard-dereference -cf - |
+    tar -C "$staged/$name" -xf -
+  pack_directory "$name"
 }
 
 # Prints the time of the commit, or of the release if the tree has no git.
@@ -159,6 +174,7 @@ cmd_dist() {
   if [[ $machine == "$HOSTTYPE" ]]; then
     dist_wheels
     dist_packages
+    dist_source
   fi
   publish
 }

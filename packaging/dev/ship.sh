@@ -3,13 +3,17 @@
 
 debs="$root/build/deb"    # the packages, and the copy of the tree that made them
 
-# Prints the names of the tree's files, each ended by a zero byte. An sdist has no git to ask.
+# source_files [--tracked]: prints the names of the tree's files, each ended by a zero byte. The
+# source tarball and an sdist have no git to ask.
+# shellcheck disable=SC2120  # dist.sh passes the option
 source_files() {
-  local file
+  local file untracked=(--others --exclude-standard)
+  [[ ${1-} != --tracked ]] || untracked=()
   if [[ -e $root/.git ]]; then
-    git -C "$root" ls-files -z --cached --others --exclude-standard
+    git -C "$root" ls-files -z --cached "${untracked[@]}"
   else
-    find "$root" -path "$root/build" -prune -o -type f -printf '%P\0'
+    env -C "$root" find . \( -path ./build -o -name __pycache__ -o -name .pytest_cache \) -prune \
+      -o ! -type d -printf '%P\0'
   fi | sort -z | while IFS= read -rd '' file; do
     [[ ! -f $root/$file ]] || printf '%s\0' "$file"
   done

@@ -119,6 +119,28 @@ def test_the_sbom_says_which_file_has_which_version(load, tmp_path, monkeypatch)
         "holdfast-1.0-linux-aarch64.tar.gz":
             ["pkg:deb/debian/spdlog@1:1.10.0%2Bds-0.4?arch=source&distro=debian-12"],
         "holdfast-1.0.whl": ["pkg:conda/pybind11@3.1.0?channel=conda-forge"]}
+    assert [(each["type"], each["name"], each.get("licenses")) for each in sbom["components"]] == [
+        ("library", "pybind11", [{"license": {"id": "BSD-3-Clause"}}]),
+        ("library", "spdlog", [{"license": {"id": "MIT"}}]),
+        ("operating-system", "debian", None)]
+
+
+def test_a_library_without_a_known_licence_is_named(load):
+    with pytest.raises(SystemExit, match="^libnew "):
+        load("make_index").library("libnew", "1.0-1")
+
+
+@pytest.mark.parametrize("prepare", ["git init; git add dev link; touch untracked.key", "true"],
+                         ids=["in a clone", "without git"])
+def test_the_source_tarball_has_links_and_modes_but_no_other_files(tmp_path, prepare):
+    run("bash", "-ec", f"""root=$PWD version=1.0 SOURCE_DATE_EPOCH=1800000000
+        mkdir -p build/staged/done __pycache__; touch dev build/a.o __pycache__/a.pyc
+        chmod 700 dev; ln -s dev link; {prepare}
+        say() {{ :; }}; source "$0/ship.sh"; source "$0/dist.sh"; dist_source""",
+        ROOT / "packaging/dev", cwd=tmp_path)
+    with tarfile.open(tmp_path / "build/staged/done/holdfast-1.0-source.tar.gz") as packed:
+        _, program, link = packed
+    assert (program.name, program.mode, link.linkname) == ("holdfast-1.0-source/dev", 0o755, "dev")
 
 
 @pytest.mark.parametrize("words", [["--arch"], ["--arch", "riscv64"], ["--arch="], ["arm64"]])

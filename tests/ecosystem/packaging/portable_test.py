@@ -128,6 +128,7 @@ def files_in(artefact):
 
 def test_the_sums_cover_all_artefacts(dist, archive, arm_archive):
     names = {archive.name, arm_archive.name, f"holdfast-go-{version()}.tar.gz",
+             f"holdfast-{version()}-source.tar.gz", f"holdfast-{version()}-sources.jar",
              *(f"holdfast-{version()}.{kind}" for kind in ("cdx.json", "jar", "tgz")),
              *(wheel_for(dist, python).name for python in PYTHONS)}
     assert {file.name for file in dist.iterdir()} == names | {"SHA256SUMS"}
@@ -180,15 +181,23 @@ def test_the_binaries_have_the_newest_openssl(dist):
         assert inside == [{listed.partition("-")[0].encode()}] * 3
 
 
-def test_a_build_in_another_directory_gives_the_same_files(dist, tmp_path):
+def test_the_sources_jar_has_the_source_of_each_class(dist):
+    classes = files_in(dist / f"holdfast-{version()}.jar")
+    sources = files_in(dist / f"holdfast-{version()}-sources.jar")
+    needed = {re.sub(r"[$.].*", ".java", name) for name in classes if name.endswith(".class")}
+    assert needed and needed <= set(sources)
+
+
+def test_the_source_tarball_builds_the_same_files_without_git(dist, tmp_path):
     """The copy shares ccache with this tree, unless CCACHE_DISABLE=1 is set."""
-    copy = tmp_path / "a/deeper/clone"
-    copy.mkdir(parents=True)
-    run("sh", "-ec", """umask 077
-        git ls-files -z --cached --others --exclude-standard |
-          tar --null -T - --ignore-failed-read -cf - | tar -C "$1" -xmf - --no-same-permissions
-        echo "gitdir: $(git rev-parse --absolute-git-dir)" >"$1/.git"
-        TZ=Asia/Tokyo LC_ALL=C "$1/dev" dist""", "sh", copy, cwd=ROOT, timeout=5000)
+    copy = tmp_path / f"holdfast-{version()}-source"
+    (tmp_path / "git").symlink_to("/bin/false")
+    (rebuild,) = blocks_of("docs/internals/release-files.md", "sh")
+    commit = attempt(ROOT / "packaging/commit.sh").stdout.strip()
+    run("sh", "-ec", f"""umask 077; export TZ=Asia/Tokyo LC_ALL=C PATH="$PWD:$PATH"
+        tar -xf "$1" --no-same-permissions; cd {copy.name}
+        {rebuild.replace("=COMMIT", f"={commit}")}""", "sh", dist / f"{copy.name}.tar.gz",
+        cwd=tmp_path, timeout=5000)
     ours, theirs = ({line for line in (each / "SHA256SUMS").read_text("ascii").splitlines()
                      if not re.search(r"aarch64|\.json", line)}
                     for each in (dist, copy / "build/portable"))
@@ -296,7 +305,7 @@ ONE_NODE = """holdfastd --data-dir data --listen 127.0.0.1:7420 2>log & node=$!
 @pytest.fixture(name="workstation", scope="module")
 def fixture_workstation(dist, tmp_path_factory):
     root = Root(tmp_path_factory.mktemp("workstation"), "trixie")
-    packages = """cmake g++ golang-go make pkgconf python3-venv
+    packages = """cmake g++ golang-go make meson pkgconf python3-venv
                   libcapnp-1.1.0 libfmt10 libtomlplusplus3t64 libuv1t64""".replace("\n", "")
     root.download(packages)
     with root.without_init():
@@ -377,6 +386,27 @@ def test_cmake_ships_the_library_from_a_moved_archive(workstation):
         cmake --install build --prefix shipped
         rm -r 'any where' build; shipped/bin/first""")
     assert re.search(r"\ntoken \d+\n$", said), said
+
+
+@pytest.mark.parametrize("build", [
+    "mkdir out; g++ -o out/first first.cc $(pkg-config --cflags --libs holdfast)",
+    "cmake -B out; cmake --build out", "meson setup out; meson compile -C out"],
+    ids=["pkg-config", "CMake", "Meson"])
+def test_a_program_follows_the_link_to_the_current_version(workstation, build):
+    project = saved("first.cc", """#include <holdfast/holdfast.h>
+        int main() { return holdfast::version().empty(); }""")
+    project += saved("CMakeLists.txt", f"""cmake_minimum_required(VERSION 3.21)\nproject(first CXX)
+        add_executable(first first.cc)\n{blocks_of("docs/cpp.md", "cmake")[0]}""")
+    project += saved("meson.build", """project('first', 'cpp')
+        executable('first', 'first.cc', dependencies: dependency('holdfast'))""")
+    said = as_ada(workstation, UNPACK + f"""mv holdfast-*-x86_64 old; ln -s old current
+        export PKG_CONFIG_PATH=$PWD/current/lib/pkgconfig CMAKE_PREFIX_PATH=$PWD/current
+        export OPENSSL_CONF=/dev/null    # for Meson's Python
+        mkdir app; cd app\n{project}{build}
+        cp -R ../old ../new; ln -sfn new ../current
+        realpath $(ldd out/first | grep -o '/.*libholdfast[^ ]*')
+        rm -r ../old; out/first""")
+    assert "/new/lib/libholdfast" in said.splitlines()[-1], said
 
 
 def test_the_readme_of_the_archive_is_right(workstation, archive):
