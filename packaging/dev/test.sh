@@ -82,7 +82,7 @@ prepare() {
     */previous_release_test.py)
       install_packages frameworks lint ${HOLDFAST_LONG:+browser languages}
       unpack patroni
-      prepare_releases ;;
+      HOLDFAST_LONG='' prepare_releases ;;
     */releases_test.py) prepare_releases ;;
   esac
 }
@@ -112,7 +112,7 @@ cmd_fmt() {
     *) usage >&2; exit 2 ;;
   esac
   cd "$root" || exit
-  git ls-files -z '*.cc' '*.h' | xargs -0 -r clang-format "${mode[@]}"
+  source_files --tracked | grep -zE '\.(cc|h)$' | xargs -0 -r clang-format "${mode[@]}"
 }
 
 cmd_lint() {
