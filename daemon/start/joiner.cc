@@ -61,7 +61,8 @@ kj::Promise<void> Joiner::State::run() {
       .timeoutAfter(patience, ask(address, named ? asked_cell : 0))
       .catch_([this, address, end = port.timer().now() + patience](kj::Exception&& error) {
         if (port.timer().now() >= end) patience = kj::min(patience * 2, kLongestAttempt);
-        trouble(address.text() + ": " + std::string(error.getDescription().cStr()));
+        const std::string why = error.getDescription().cStr();
+        trouble(why.starts_with(address.text()) ? why : address.text() + ": " + why);
       })
       .then([this, named]() -> kj::Promise<void> {
         if (done) return kj::READY_NOW;

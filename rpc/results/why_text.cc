@@ -88,7 +88,7 @@ void tell(const Blocker& blocker, size_t depth, std::string& text) {
   if (blocker.seen) text += " (see above)";
   text += "\n";
   if (!blocker.blockers.empty()) {
-    text += std::string(2 * depth + 2, ' ') + "which is itself waiting, because\n";
+    text += std::string(2 * depth + 2, ' ') + "that process is itself waiting, because\n";
   }
   for (const Blocker& next : blocker.blockers) tell(next, depth + 2, text);
 }

@@ -261,7 +261,10 @@ bool Founding::on_written(base::Instant now, Effects& fx) {
 
 std::string Founding::waiting_for() const {
   if (options_.join && state_ == FoundingState::kEmpty) {
-    return "an existing cell to add this node as a learner (run `lockctl member add`)";
+    return "an existing cell to add this node as a learner";
+  }
+  if (options_.join && state_ == FoundingState::kFounded) {
+    return "the membership to be stored on this node's disk";
   }
   std::string names;
   const auto add = [&names](const Peer& peer, const std::string& why) {

@@ -99,7 +99,8 @@ std::string Router::complaint(Instant now) const {
     if (leader() != 0 && node.connection != leader() && node.last_error.empty()) continue;
     if (!node.stranger.empty() && !node.is_shown()) {
       complaints.push_back({"", node.stranger});
-    } else if (node.state == Node::State::kUp && node.answered) {
+    } else if (node.state == Node::State::kUp && node.answered &&
+               node.owes_since() > now - kPingWait) {
       complaints.push_back({"", with_address(node.address, condition_of(node, now))});
     } else {
       add_connection_error(complaints, node.address, condition_of(node, now));
