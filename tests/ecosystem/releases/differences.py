@@ -17,6 +17,9 @@ DIFFERENCES: dict[str, list[Edit]] = {
     "The Python package may have private modules that the release's source doesn't have.": [
         Edit("system/python/install_test.py", "files(package) == files(source) >",
              "files(package) >= files(source) >")],
+    "openapi.json names this version and a new header. The old copy still checks responses.": [
+        Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
+             '"/v1/openapi.json").ok()["paths"].keys() == OPENAPI["paths"].keys()')],
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("system/lockctl/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
              '[0-9a-f]{7,}\\)")')],
