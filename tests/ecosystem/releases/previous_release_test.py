@@ -89,7 +89,7 @@ def run_file(tree, path, folder, env):
     skipped = cases_with("skipped")
     for _ in range(TRIES - 1):
         if done.returncode == pytest.ExitCode.TESTS_FAILED:
-            again += cases_with("failure", "error")
+            again += cases_with("failure", "error").items()
             done = run("--last-failed")
     return done, again, skipped
 
