@@ -54,9 +54,9 @@ class Stall:
         wait_for(lambda: self.responses, "the node responds", 60)
 
 
-def hold_without_opening(client, gateway, name, ttl):
+def hold_without_opening(client, gateway, name, ttl, rule=lambda step, forward: forward()):
     """Returns a grant in a session that the client has kept, or None."""
-    gateway.rule = lambda step, forward: UNAVAILABLE if step == "open" else forward()
+    gateway.rule = lambda step, forward: UNAVAILABLE if step == "open" else rule(step, forward)
     for _ in range(20):
         since, call = len(gateway.steps), client.lock(name, ttl=ttl)
         wait_for(lambda call=call, since=since: call.is_over or "open" in gateway.steps[since:],
@@ -133,7 +133,7 @@ def test_a_session_is_deleted_if_its_withdrawal_is_rejected(start, gateway, api,
         (403, json.dumps(rejection).encode()) if each == step else stalling(each, forward))
     assert stall.cancel(client.lock(name, ttl=600_000))
     wait_for(lambda: step in gateway.steps, "the client withdraws", 60)
-    assert not hold_without_opening(client, gateway, name + "2", 600_000)
+    assert not hold_without_opening(client, gateway, name + "2", 600_000, gateway.rule)
     wait_for(lambda: not holders(api, name), "the lock is free", 60)
 
 
@@ -145,7 +145,7 @@ def test_a_session_is_deleted_if_its_withdrawal_gets_no_response(start, gateway,
     api.wait_waiters(name)
     call.cancel()
     wait_for(lambda: stall.arrivals, "the client withdraws", 60)
-    assert not hold_without_opening(client, gateway, name + "2", 600_000)
+    assert not hold_without_opening(client, gateway, name + "2", 600_000, gateway.rule)
     if closes:
         client.call("close").ok()
     wait_for(lambda: not leases_of(api, client), "the session is deleted", 60)
