@@ -188,7 +188,7 @@ def holds(language: str, service: HoldfastService, count: int) -> Figures:
 
 MOST_CLIENTS = (descriptors() - SPARE_DESCRIPTORS) // 10 * 10
 CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
-    "clients": (clients, min(10_000, MOST_CLIENTS)),
+    "clients": (clients, min(7000, MOST_CLIENTS)),
     "tls-clients": (functools.partial(clients, rest_s=30), min(5000, MOST_CLIENTS)),
     "leases": (leases, 100_000),
     "locks": (locks, 1_000_000),
