@@ -393,7 +393,11 @@ TEST_CASE("peer link: a peer that takes nothing costs bounded memory, and messag
   CHECK(counts.messages_total >= kMaxQueuedDeliveryBytes / kEach - 1);
   CHECK(counts.dropped_total >= kMessages / 2);
   // A slow peer is not a dead one: what was not dropped arrives, and so does what comes later.
-  REQUIRE(world.until([&] { return world.far.received.size() == counts.messages_total; }));
+  // Each message has its own deadline, because all of them take seconds of CPU time under TSan.
+  for (uint64_t count = 1; count <= counts.messages_total; ++count) {
+    REQUIRE(world.until([&] { return world.far.received.size() >= count; }));
+  }
+  REQUIRE(world.far.received.size() == counts.messages_total);
   world.near.link->channel()->send(fetch(1));
   world.near.link->channel()->flush();
   CHECK(world.until([&] { return world.far.received.size() == counts.messages_total + 1; }));
