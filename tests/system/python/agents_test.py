@@ -274,7 +274,8 @@ child = gevent.fork()
 if child == 0:
     print(waiter.get(), holdfast.connect().describe(name).name == name, flush=True)
     os._exit(0)
-os.waitpid(child, 0)
+from posix import waitpid  # gevent's misses a first child that exits before fork() returns
+waitpid(child, 0)
 lock.release()
 print(waiter.get())
 cell.close()

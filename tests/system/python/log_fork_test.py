@@ -10,6 +10,7 @@ PATCHES = {"gevent": "from gevent import monkey; monkey.patch_all()\n",
 # The library's records call during_write() while they hold the lock of the file's buffer.
 PROGRAM = """
 import holdfast, io, logging, os, signal, threading
+from posix import waitpid  # gevent's misses a first child that exits before fork() returns
 from time import sleep
 from holdfast._runtime import fork_gate
 fork_gate._MAX_WAIT_S = 600
@@ -40,7 +41,7 @@ def fork(in_child=lambda: logging.warning("child")):
         signal.alarm(20)
         in_child()
         os._exit(0)
-    os.write(1, b"ok " if os.waitpid(pid, 0)[1] == 0 else b"hung ")
+    os.write(1, b"ok " if waitpid(pid, 0)[1] == 0 else b"hung ")
 
 logging.basicConfig(stream=io.TextIOWrapper(io.BufferedWriter(File(os.devnull, "w"))))
 cell = holdfast.connect(timeout=60)
