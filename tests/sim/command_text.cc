@@ -73,7 +73,12 @@ struct Tell {
            ops_text(c.orelse);
   }
   std::string operator()(const locks::CheckpointLeases& c) {
-    return "keeps what is left of " + std::to_string(c.leases.size()) + " leases";
+    std::string text = "checkpoints leases";
+    for (const auto& [lease, left_ms] : c.leases) {
+      text += " " + std::to_string(lease.value) +
+              (left_ms == 0 ? " (renewed)" : " (" + std::to_string(left_ms) + " ms left)");
+    }
+    return text;
   }
   std::string operator()(const locks::SetPolicy& c) {
     return (c.end ? "ends " : "sets ") + std::string(base::policy_name(c.key.kind)) + " " +
