@@ -279,6 +279,7 @@ node::ClientRef Machine::call(base::AnswerKey key, const Ask& ask, CallDone done
 
 void Machine::command(node::ClientRef call, locks::Command command, node::Effects& fx) {
   calls_.at(call).by = command.by;
+  endings_.on_command(*node_, command, now());
   node_->on_command(call, std::move(command), now(), fx);
 }
 

@@ -167,7 +167,9 @@ int64_t Promises::election_ms() const {
     const Conditions::Node& node = now_.nodes[id];
     if (now_.is_majority(node.hears)) fastest_ms = std::min(fastest_ms, node.write_ms);
   }
-  return kNoticeMs + 3 * now_.round_trip_ms + 2 * fastest_ms + 4 * now_.next_write_ms() +
+  // L4: a leader that resigns picks any voter of the faster majority, not necessarily the fastest.
+  const int64_t candidate_ms = may_resign() ? now_.next_write_ms() : fastest_ms;
+  return kNoticeMs + 3 * now_.round_trip_ms + 2 * candidate_ms + 4 * now_.next_write_ms() +
          2 * bulk_ms();
 }
 

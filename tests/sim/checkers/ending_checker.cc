@@ -28,6 +28,7 @@ void EndingChecker::begin_reign(const node::Node& node, base::Instant now) {
   if (node.replica().ballot() == ballot_) return follow_cell_time(node, now);
   ballot_ = node.replica().ballot();
   leases_.clear();
+  closing_.clear();
   unanswered_.clear();
   overtaken_.clear();
   looked_at_ = node.table().meta().revision;
@@ -87,6 +88,14 @@ void EndingChecker::on_disconnected(const node::Node& node, uint64_t via, base::
   }
 }
 
+void EndingChecker::on_command(const node::Node& node, const locks::Command& command,
+                               base::Instant now) {
+  const auto* close = std::get_if<locks::CloseLease>(&command.body);
+  if (close == nullptr || !node.active() || !node.table().would_close(command)) return;
+  begin_reign(node, now);
+  closing_.insert(close->lease);
+}
+
 void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   if (std::exchange(was_active_, node.active()) && !node.active()) note_dormancy();
   if (!node.active()) return;
@@ -141,7 +150,8 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
     const bool is_long =
         row.ttl_ms >= static_cast<uint64_t>(options_.ttl_ms);  // as machine.cc says
     if (options_.checkpoints != 0 && is_long && !was_cut_short && row.adopted == 0 &&
-        !lease.was_retimed && applied_ms + left_ms > kept_ms + patience_ms &&
+        !lease.was_retimed && !closing_.contains(id) &&
+        applied_ms + left_ms > kept_ms + patience_ms &&
         applied_ms > resumed_ms_ + rest_ms + patience_ms) {
       return world_.fail("of lease " + std::to_string(id.value) + " it is kept that " +
                          std::to_string(left_ms) + " ms are left, unrenewed since " +

@@ -40,6 +40,7 @@ class EndingChecker {
   // The node has taken it: its leases have all their time again, each by itself.
   void on_renewed(const node::Node& node, const node::RenewRequest& request, base::Instant now);
   void on_disconnected(const node::Node& node, uint64_t via, base::Instant now);
+  void on_command(const node::Node& node, const locks::Command& command, base::Instant now);
   // It goes on after a standstill: it first reads what came meanwhile.
   void on_resumed() { resumes_ = true; }
   void on_turn(const node::Node& node, base::Instant now);
@@ -71,6 +72,7 @@ class EndingChecker {
   // As long as it leads in one ballot.
   base::Ballot ballot_;
   std::map<base::LeaseId, Lease> leases_;
+  std::set<base::LeaseId> closing_;  // L5: their close is pending, so they get no checkpoint
   // Renewed before it was active: it may have kept that, or sent it away.
   std::set<base::LeaseId> held_;
   // The last renewal of each lease, while one is unanswered, by the order of their arrivals.

@@ -238,7 +238,11 @@ void LeaderChecker::on_taken(base::NodeId to, base::NodeId from, const paxos::Me
   } else if (const auto* reply = std::get_if<paxos::ProbeReply>(&message)) {
     auto& [ballot, yes] = probes_[to];
     if (reply->yes && ballot == reply->ballot) yes.insert(from);
-    if (after.follows == to) leads_[to] = after.ballot;  // a dormant leader has resumed (P14)
+    if (after.follows != to) return;
+    // A dormant leader has resumed (P14). It may be deposed before on_age() next sees it lead.
+    leads_[to] = after.ballot;
+    const bool had_quorum = words_.contains(to) && quorum_words_[to].ballot == after.ballot;
+    if (had_quorum) words_[to].leads = Leads::kWithOthers;
   }
 }
 
