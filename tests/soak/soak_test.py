@@ -141,7 +141,6 @@ def test_soak(ca, tmp_path, measured):
         clients = start_clients(cell, ca, drivers, report.directory, stack)
         with Workload(clients, report, seed) as workload:
             workload.wait_progress()
-            workload.losses.clear()  # on a busy machine, a JVM can take a whole TTL to start
             report.event("start", seed=seed, duration_s=DURATION_S)
             with sampling(cell, workload, report, SAMPLE_S):
                 Operator(cell, workload, report, seed).run()
