@@ -36,7 +36,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: localhost/holdfast:0.7.0
+              image: localhost/holdfast:0.8.0
               # A failed backup leaves last week's file in place. Kubernetes turns $$ into $.
               args:
                 - sh

@@ -17,7 +17,7 @@ DIFFERENCES: dict[str, list[Edit]] = {
     "The Python package may have private modules that the release's source doesn't have.": [
         Edit("system/python/install_test.py", "files(package) == files(source) >",
              "files(package) >= files(source) >")],
-    "openapi.json names this version and a new header. The old copy still checks responses.": [
+    "openapi.json names this version. The old copy still checks responses.": [
         Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
              '"/v1/openapi.json").ok()["paths"].keys() == OPENAPI["paths"].keys()')],
     "--version names the commit of this build, which has a history. The release's copy has none.": [
