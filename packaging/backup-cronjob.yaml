@@ -36,6 +36,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
+              # Use Holdfast's image, whose entrypoint runs `args`.
               image: localhost/holdfast:0.8.0
               # A failed backup leaves last week's file in place. Kubernetes turns $$ into $.
               args:

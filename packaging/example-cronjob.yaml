@@ -19,7 +19,8 @@ spec:
             - name: report
               # Use an image that contains both lockctl and your program.
               image: localhost/holdfast:0.8.0
-              args: [lockctl, run, reports/daily, --, echo, reporting]
+              # Not `args`: the image's ENTRYPOINT would then run instead, without the lock.
+              command: [lockctl, run, reports/daily, --, echo, reporting]
               # Without a CPU request, a busy machine can starve the renewals.
               resources:
                 requests: {cpu: 100m}

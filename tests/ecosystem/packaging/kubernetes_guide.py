@@ -101,7 +101,7 @@ class Guide:
         """Clients in another namespace, configured like the example, must keep their locks."""
         example = yaml.safe_load((self.directory / "example-cronjob.yaml").read_text())
         spec = example["spec"]["jobTemplate"]["spec"]["template"]["spec"]
-        spec["containers"][0]["args"] = ["sh", "-c", "".join(
+        spec["containers"][0]["command"] = ["sh", "-c", "".join(
             f"(lockctl run reports/{n} -- sh -c 'echo HELD; exec sleep 9999'; echo LOST) & "
             for n in range(HOLDERS)) + "wait"]
         self.cluster.create({"apiVersion": "v1", "kind": "Pod", "spec": spec,

@@ -1,6 +1,7 @@
 """Quick checks of the Kubernetes manifests. kubernetes_test.py runs them on a real cluster."""
 
 import re
+import subprocess
 import tomllib
 
 import pytest
@@ -8,10 +9,12 @@ import yaml  # type: ignore[import]
 
 import pages
 from cell import ROOT
+from cell_fixtures import cell_fixture
 from tools import attempt
 
 LABEL = {"app.kubernetes.io/name": "holdfast"}
 ADDRESSES = [f"holdfast-{pod}.holdfast.locks.svc:7420" for pod in range(5)]
+cell = cell_fixture(nodes=1)
 
 
 def objects_of(name, with_tls=False):
@@ -84,3 +87,18 @@ def test_a_fourth_pod_without_an_id_names_the_missing_setting():
 def test_a_fourth_pod_in_the_bootstrap_list_needs_no_assigned_id():
     five = ",".join(f"{pod + 1}={address}" for pod, address in enumerate(ADDRESSES))
     assert tomllib.loads(check_config(3, HOLDFASTD_CLUSTER=five).stdout)["id"] == 4
+
+
+@pytest.mark.parametrize("entrypoint", [[], ["sh", "-c", "echo unlocked"]], ids=["none", "own"])
+def test_the_example_job_waits_for_its_lock_whatever_the_images_entrypoint(entrypoint, cell, shell):
+    (container,) = template_of("example-cronjob.yaml")["spec"]["containers"]
+    held = shell.object("acquire", "reports/daily", "--ttl", "1h")
+    with subprocess.Popen(container.get("command", entrypoint) + container.get("args", []),
+                          env=pages.environment(HOLDFAST_ENDPOINTS=cell.endpoints),
+                          stdout=subprocess.PIPE, text=True) as job:
+        try:
+            shell.wait_waiters("reports/daily")
+            assert shell.code("lease", "close", held["lease"]) == 0
+            assert job.communicate(timeout=60)[0] == "reporting\n" and job.returncode == 0
+        finally:
+            job.kill()

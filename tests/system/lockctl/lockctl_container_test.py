@@ -66,6 +66,16 @@ def test_as_process_1_it_obeys_sigterm(shell, typed):
     assert shell.code("held", "first") == 1
 
 
+@pytest.mark.needs("namespaces")
+def test_as_process_1_it_reaps_orphans_and_returns_the_jobs_status(shell):
+    unshare = ["unshare", "--pid", "--kill-child", "--mount-proc"]
+    script = ("orphan=$(setsid sleep 600 >/dev/null & echo $!); kill $orphan; "
+              "while [ -e /proc/$orphan ]; do sleep 0.05; done; exit 7")
+    command = shell.command("run", "reaper", "--", "sh", "-ec", script)
+    done = subprocess.run([*unshare, *command], env=shell.env, timeout=60, check=False)
+    assert done.returncode == 7
+
+
 @pytest.mark.needs("choice of pids")
 def test_a_reader_finishes_also_when_the_pids_wrap_around_behind_it(shell, tmp_path):
     """The reader gets the namespace's highest pid. It is older than the leftover all the same."""
