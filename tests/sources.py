@@ -45,6 +45,7 @@ TESTS = {
     "docs/": "system/docs system/python/docs_test.py tidy/tidy.py",
     "docs/election.md": "system/docs ecosystem/packages/election_page_test.py tidy/tidy.py",
     "docs/http.md": "system/http/http_sessions_test.py tidy/tidy.py",
+    "docs/integrations.md": "ecosystem/python ecosystem/packages/spring* tidy/tidy.py",
     "docs/kubernetes.md": "ecosystem/packaging/kubernetes_test.py tidy/tidy.py",
     "docs/reference.md": "system/python/reference_test.py tidy/tidy.py",
     "docs/your-tests.md": "ecosystem/packages/your_tests_test.py system/python/pytest_plugin*",

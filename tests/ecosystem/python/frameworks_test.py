@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import importlib.util
 import os
+import re
 import signal
 import socket
 import sqlite3
@@ -12,8 +13,10 @@ import subprocess
 import pytest
 
 import holdfast
+import pages
 from cell import ROOT, binary, own_address, wait_for
 from holdfast.testing import LocalCell
+from shell import Shell
 
 PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
 EXAMPLES = ROOT / "bindings/python/examples"
@@ -112,6 +115,83 @@ def test_one_celery_beat_runs_and_its_task_does_not_overlap(start, cell, tmp_pat
     wait_logged("second", "Sending due task report")
     assert start("task", PYTHON, "quick.py").wait(LONG) == 0
     assert (tmp_path / "task").read_text() == "None\nthe report is sent\n"
+
+
+# A Django project around the task of docs/integrations.md. Its broker is a directory.
+PROJECT = """
+from celery import Celery
+
+SECRET_KEY = "only a test"
+INSTALLED_APPS = ["billing"]
+app = Celery(broker="filesystem://")
+app.conf.broker_transport_options = {
+    "data_folder_in": "queue", "data_folder_out": "queue", "polling_interval": 0.1}
+app.autodiscover_tasks()
+"""
+LEDGER = """
+import os, pathlib, time
+
+def close_month(number, token):
+    pathlib.Path(f"started-{number}-{token}").touch()
+    while not os.path.exists(f"finish-{token}"):
+        time.sleep(0.05)
+"""
+
+
+@pytest.fixture(name="close_account")
+def fixture_close_account(start, tmp_path, monkeypatch):
+    """Starts a prefork worker. close_account(number) sends it a task, and returns the task's ID."""
+    from celery import Celery
+
+    monkeypatch.chdir(tmp_path)
+    for name in "billing", "queue", "outbox":
+        (tmp_path / name).mkdir()
+    (tasks,) = pages.blocks_of("docs/integrations.md", "python")
+    for name, text in {"project": PROJECT, "billing/__init__": "", "billing/ledger": LEDGER,
+                       "billing/tasks": tasks}.items():
+        (tmp_path / f"{name}.py").write_text(text)
+    start("worker", "env", "DJANGO_SETTINGS_MODULE=project", PYTHON, "-m", "celery", "-A",
+          "project", "worker", "--pool", "prefork", "--concurrency", "3", "-l", "info")
+
+    def close_account(number):
+        task = sender.send_task("billing.tasks.close_account", [number])
+        for message in (tmp_path / "outbox").iterdir():  # the worker must not see half a file
+            message.rename(tmp_path / "queue" / message.name)
+        return task.id
+
+    with Celery(broker="filesystem://") as sender:
+        sender.conf.broker_transport_options = {"data_folder_in": "outbox",
+                                                "data_folder_out": "outbox"}
+        yield close_account
+
+
+@needs("celery")
+@needs("django")
+def test_a_prefork_worker_locks_a_task_per_argument(close_account, cell, local, tmp_path):
+    def wait_started(number):
+        token = wait_for(lambda: cell.describe(f"accounts/{number}").holders, "held", LONG)[0].token
+        wait_for((tmp_path / f"started-{number}-{token}").exists, "the task has its token", LONG)
+        return token
+
+    def wait_logged(pattern):
+        return wait_for(lambda: re.search(pattern, log.read_text()), pattern, LONG)
+
+    def outcome(task):
+        return wait_logged(rf"{task}\] succeeded in \S+ '(\w+)'")[1]
+
+    log = tmp_path / "worker"
+    first, other = close_account(7), close_account(8)
+    token, other_token = wait_started(7), wait_started(8)
+    assert outcome(close_account(7)) == "skipped"
+    (tmp_path / f"finish-{token}").touch()
+    assert outcome(first) == "closed"
+    close_account(7)
+    assert wait_started(7) > token
+
+    with Shell(local.endpoints) as shell:
+        shell.objects("release-force", "accounts/8", "--token", other_token, "--reason", "a test")
+    (tmp_path / f"finish-{other_token}").touch()
+    wait_logged(rf"(?s){other}\] raised.*LockLost: lost lock 'accounts/8'")
 
 
 @needs("django")
