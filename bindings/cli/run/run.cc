@@ -214,8 +214,9 @@ namespace {
 
 constexpr char kDetails[] =
     "Waits for the lock, runs CMD, and releases the lock. CMD receives its fencing token\n"
-    "in HOLDFAST_TOKEN. If the lock can't be kept, CMD and its descendants are terminated\n"
-    "before another client can acquire it. See `man lockctl-run` for details.\n\n"
+    "in HOLDFAST_TOKEN. If the lease can't be renewed, CMD and its descendants are\n"
+    "terminated before another client can acquire the lock. See `man lockctl-run` for\n"
+    "details, and for exceptions such as a forced release.\n\n"
     "Never use docker run as CMD: the container can outlive the lock. Run lockctl inside\n"
     "the container.\n\n"
     "Exit: CMD's status; 1 not acquired (-E); 69 cell unreachable; 76 lock lost; 126 CMD\n"

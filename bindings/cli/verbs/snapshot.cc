@@ -249,6 +249,8 @@ int restore(Context& context, const RestoreOptions& options) {
              ". Move each directory to its node's --data-dir, as the user that "
              "runs holdfastd, and start every node with --cluster " +
              options.cluster +
+             ". If this cell replaces the old one, first wait until the longest TTL in use has "
+             "passed since the last old node stopped"
              ". A holdfastd older than this lockctl may reject the directories (feature level " +
              std::to_string(cell.config.level.value) + ")");
   }
@@ -262,6 +264,8 @@ void add_restore(Verbs& verbs, CLI::App* group) {
       "Works offline. First stop all nodes of the old cell permanently. Creates the data\n"
       "directories of a new cell: DIR for a single node, or DIR/ID for each of several. All\n"
       "leases are closed, and revisions skip ahead so that no token is issued twice.\n"
+      "Old holders may still be working, so start the new cell only when the longest TTL in\n"
+      "use has passed since the last old node stopped.\n"
       "\nExample:\n"
       "  lockctl snapshot restore cell.hf --data-dir new \\\n"
       "    --cluster 1=lock1:7420,2=lock2:7420,3=lock3:7420");

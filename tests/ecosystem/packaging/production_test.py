@@ -6,7 +6,7 @@ import textwrap
 
 import pytest
 
-from cell import wait_for
+from cell import ROOT, wait_for
 from packaged_hosts import empty_hosts
 from pages import blocks_of
 
@@ -19,6 +19,9 @@ ON_HOST, ON_CLIENT, INIT, COPY, SECURE, KEEP, *LATER = (
 TAKE_OUT, PUT_BACK, CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/membership.md", "sh")
 LOCKED_OUT, SEND, *ROTATE, REVOKE = blocks_of("docs/security.md", "sh")
 NEW_HOST, IDS, RESTORE, BAN_AGAIN = blocks_of("docs/backup.md", "sh")
+TRY_BACKUP, SAVE_EMPTY = (re.sub(r"(?m)^ *\$ ", "", block) for block in re.findall(
+    r"```console\n([^`]*)```", (ROOT / "docs/backup.md").read_text(encoding="utf-8"))
+    if "holdfastd --config" in block)
 WORKER_WORKS = "ssh billing@app1 lockctl run billing/ledger -- true\n"
 
 
@@ -124,6 +127,49 @@ def test_empty_hosts_become_a_secure_cell_which_lives_through_every_procedure(tm
         hosts.run(f"lockctl verify kept {token}")
         await_health(hosts)
         check_revoking_and_restoring(hosts)
+
+
+def test_a_backup_is_tested_on_a_node_of_the_running_cell(tmp_path):
+    with empty_hosts(tmp_path, *FOUNDERS) as hosts:
+        install(hosts, *FOUNDERS)
+        hosts.run(INIT + COPY + SECURE + KEEP + "lockctl key put saved value")
+        token = json.loads(hosts.run("lockctl -o json acquire kept --ttl 1h"))["token"]
+        hosts.run("lockctl snapshot save cell.hf; scp ./cell.hf root@lock2:\n"
+                  "lockctl key put later value")
+        listed = hosts.run(TRY_BACKUP, "lock2").split()
+        assert "saved" in listed and "admin" in listed and "later" not in listed
+        assert "trial" not in hosts.run("ls", "lock2")
+        await_health(hosts)
+        hosts.run(f"lockctl verify kept {token}")
+
+
+@pytest.mark.parametrize("is_replaced", [False, True], ids=["lost", "already bootstrapped again"])
+def test_a_cell_that_is_rebuilt_without_a_backup_issues_greater_tokens(tmp_path, is_replaced):
+    def token():
+        return int(hosts.run("lockctl --timeout 1m run ledger -- printenv HOLDFAST_TOKEN"))
+
+    with empty_hosts(tmp_path, *FOUNDERS) as hosts:
+        install(hosts, *FOUNDERS)
+        hosts.run(INIT + COPY + SECURE + KEEP)
+        old_token = max(token() for _ in range(3))
+        old_id = json.loads(hosts.run("lockctl -o json members"))["cell"]
+        for node in FOUNDERS:
+            hosts.run("systemctl stop holdfastd; rm -r /var/lib/holdfast/*", node)
+        if is_replaced:
+            for node in FOUNDERS:
+                hosts.run("systemctl restart --no-block holdfastd", node)
+            assert token() < old_token
+            hosts.run("lockctl snapshot save cell.hf")
+        else:
+            hosts.run(SAVE_EMPTY, "lock1")
+            hosts.run("ssh root@lock1 cat cell.hf >cell.hf")
+        hosts.run(IDS + RESTORE)
+        await_health(hosts)
+        hosts.run(SECURE)
+        assert token() > old_token
+        assert json.loads(hosts.run("lockctl -o json members"))["cell"][:8] != old_id[:8]
+        assert hosts.attempt("lockctl --endpoints lock1 --cacert holdfast-cell/ca/ca.crt "
+                             "run ledger -- true").returncode == 77
 
 
 def test_maintenance_stops_a_node_only_while_the_cell_can_spare_one(tmp_path):

@@ -8,12 +8,14 @@ import pytest
 
 import pages
 import postgres
+from cell_fixtures import cell_fixture
 from postgres import sql, wait_blocked
 
 SCHEMA, WRITE = pages.blocks_of("docs/fences.md", "postgresql")
 UNCOMMITTED = WRITE.removesuffix("COMMIT;\n")
-OK, STALE, RETRY = "", "LF001", "40001"
+OK, STALE, RETRY, READ_ONLY = "", "LF001", "40001", "25006"
 server = postgres.server
+cell = cell_fixture(nodes=1)
 
 
 @pytest.fixture(name="env")
@@ -83,10 +85,11 @@ def test_stale_writers_that_overlap_the_new_holder_are_rejected(isolation, error
     assert entries(env) == 1
 
 
-def test_the_new_holder_waits_for_an_admitted_transaction(send, env):
+@pytest.mark.parametrize("token", [3, 9], ids=["same holder", "new holder"])
+def test_a_holder_waits_for_an_admitted_transaction(token, send, env):
     assert finish(send(3)) == OK
     former = admitted(send(3, UNCOMMITTED))
-    holder = send(9)
+    holder = send(token)
     wait_blocked(1, env)
     assert finish(former, "COMMIT;") == OK
     assert finish(holder) == OK
@@ -96,4 +99,31 @@ def test_the_new_holder_waits_for_an_admitted_transaction(send, env):
 def test_the_idle_timeout_rolls_back_a_paused_writer(send, env):
     admitted(send(3, UNCOMMITTED + "SET idle_in_transaction_session_timeout = 100;"))
     assert finish(send(9)) == OK
+    assert entries(env) == 1
+
+
+def test_with_autocommit_a_former_holder_writes_after_the_new_one(send, env):
+    _, admit, insert, _ = WRITE.splitlines()
+    former = admitted(send(3, admit))
+    assert finish(send(9)) == OK
+    assert finish(former, insert) == OK
+    assert entries(env) == 2
+
+
+def test_admit_fails_in_a_read_only_transaction(send):
+    _, admit, *_ = WRITE.splitlines()
+    assert finish(send(3, "BEGIN READ ONLY;" + admit)) == READ_ONLY
+
+
+def test_a_rejected_psql_job_fails_only_with_on_error_stop(cell, server, env, tmp_path):
+    def status(line):
+        return subprocess.run(["sh", "-c", line], cwd=tmp_path, timeout=60, check=False, env=(
+            pages.environment(HOLDFAST_ENDPOINTS=cell.endpoints, **server))).returncode
+
+    (job,) = pages.blocks_of("docs/fences.md", "sh")
+    (tmp_path / "close.sql").write_text(WRITE, encoding="utf-8")
+    assert status(job) == 0
+    sql("SELECT admit('billing/ledger', 1000000)", env)
+    assert status(job) == 3
+    assert status(job.replace("-v ON_ERROR_STOP=1", "")) == 0
     assert entries(env) == 1
