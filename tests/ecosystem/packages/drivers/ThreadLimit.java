@@ -10,6 +10,7 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.logging.Logger;
 
@@ -42,6 +43,16 @@ final class ThreadLimit {
   private void workWithoutThreadFailsAndReleasesTheLock() throws Exception {
     assert failure(client.withLockAsync(name, OPTIONS, Grant::lost)) instanceof OutOfMemoryError;
     assert client.describe(name).holders().isEmpty();
+  }
+
+  private void leaderWithoutThreadResignsAndFails() throws Exception {
+    try {
+      client.lead(name, "host", OPTIONS, Grant::token);
+      assert false;
+    } catch (ExecutionException failed) {
+      assert failed.getCause() instanceof OutOfMemoryError;
+    }
+    assert client.leader(name).isEmpty();
   }
 
   private void otherCallsNeedNoNewThread() throws Exception {
@@ -103,6 +114,7 @@ final class ThreadLimit {
     final long expiryNs = System.nanoTime() + SHORT_TTL.toNanos();
     awaitExitOf("holdfast-blocking");
     workWithoutThreadFailsAndReleasesTheLock();
+    leaderWithoutThreadResignsAndFails();
     otherCallsNeedNoNewThread();
     await(() -> System.nanoTime() > expiryNs);
     healthy.close();

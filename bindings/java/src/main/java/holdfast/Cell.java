@@ -16,10 +16,10 @@ final class Cell {
   static {
     // Loading a class from a folder needs a free descriptor, and the JVM tries only once.
     List.of(Answer.class, Batch.class, BatchSupport.class, DistributedLock.class, Grant.class,
-        HoldfastException.class, Json.class, Leader.class, LeaderObserver.class, Lease.class,
-        LockInfo.class, LockLostException.class, LockedWork.class, Pace.class, Race.class,
-        Reads.class, Renewal.class, Request.class, Session.class, Survey.class, ThisProcess.class,
-        Transport.class, Try.class)
+        HoldfastException.class, Json.class, Leader.class, LeaderLoop.class, LeaderObserver.class,
+        LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class, LockLostException.class,
+        LockedWork.class, Pace.class, Race.class, Reads.class, Renewal.class, Request.class,
+        Session.class, Survey.class, ThisProcess.class, Transport.class, Try.class)
         .forEach(Class::getNestMembers);
   }
 

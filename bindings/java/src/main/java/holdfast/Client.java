@@ -10,6 +10,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
@@ -179,6 +180,34 @@ public final class Client implements AutoCloseable {
   public LockInfo describe(String name) throws HoldfastException, InterruptedException {
     Request request = Reads.lock(name);
     return LockInfo.of(read(call -> cell.ask(request, call)));
+  }
+
+  /**
+   * Like {@link #lead(String, String, LockOptions, LeaderWork)}, with the default options.
+   */
+  public void lead(String name, String value, LeaderWork work)
+      throws HoldfastException, InterruptedException, ExecutionException {
+    lead(name, value, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Campaigns, runs the work while this caller leads, and resigns once the work has returned. After
+   * a loss or an outage it campaigns again, so the work can run more than once. It returns when the
+   * work has returned without a loss.
+   *
+   * <p>To shut down, interrupt the calling thread. In each term the work runs on a new thread,
+   * which a loss or a shutdown interrupts. Close the client only after this method has returned,
+   * because closing resigns immediately.
+   *
+   * @throws InterruptedException after a shutdown
+   * @throws ExecutionException if the work failed and the cell confirmed the resignation; without
+   *     that confirmation, the failure is logged and counts as a loss. An {@link Error} is always
+   *     reported in this way, including the one for a thread that can't be started.
+   * @throws HoldfastException if the cell rejects the campaign, or the client is closed
+   */
+  public void lead(String name, String value, LockOptions options, LeaderWork work)
+      throws HoldfastException, InterruptedException, ExecutionException {
+    new LeaderLoop(this, scope, cell.log, name, work).run(value, options);
   }
 
   /** Waits until this caller leads the election, and publishes the value for its term. */

@@ -1,0 +1,98 @@
+package holdfast;
+
+import java.io.InterruptedIOException;
+import java.net.SocketTimeoutException;
+import java.nio.channels.ClosedByInterruptException;
+import java.util.HashSet;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * Runs a leader's work for one term. The work has its own thread, because on the caller's thread
+ * the interrupt for a loss could hide the interrupt for a shutdown.
+ */
+final class LeaderTerm {
+  // Grant.lost() can be late, because one of the program's callbacks may block its thread.
+  private static final long CHECK_HELD_EVERY_MS = 100;
+
+  private final Grant grant;
+  private final Thread worker;
+  // Thread.join() would pin a virtual caller to its carrier for the whole term, before Java 24.
+  private final CountDownLatch returned = new CountDownLatch(1);
+  private final AtomicBoolean isLost = new AtomicBoolean();
+  private volatile boolean isShuttingDown;
+  private volatile Throwable failure;
+
+  LeaderTerm(Grant grant, LeaderWork work) {
+    this.grant = grant;
+    worker = new Thread(() -> call(work), "holdfast-leader");
+  }
+
+  /** Waits for the work, and returns its failure or null. It keeps the interrupt status. */
+  Throwable run() {
+    if (Thread.currentThread().isInterrupted() || !grant.held()) {
+      return null;
+    }
+    try {
+      worker.start();
+    } catch (OutOfMemoryError noThread) {
+      return noThread;
+    }
+    grant.lost().thenRun(this::onLoss);
+    while (returned.getCount() > 0) {
+      try {
+        returned.await(CHECK_HELD_EVERY_MS, TimeUnit.MILLISECONDS);
+      } catch (InterruptedException shutdown) {
+        onShutdown();
+      }
+      if (!grant.held()) {
+        onLoss();
+      }
+    }
+    if (isShuttingDown) {
+      Thread.currentThread().interrupt();
+    }
+    return failure;
+  }
+
+  private void call(LeaderWork work) {
+    try {
+      work.run(grant);
+    } catch (Throwable thrown) {
+      boolean wasInterrupted = isShuttingDown || isLost.get();
+      if (!(wasInterrupted && isCancellation(thrown))) {
+        failure = thrown;
+      }
+    } finally {
+      returned.countDown();
+    }
+  }
+
+  private void onLoss() {
+    if (!isLost.getAndSet(true)) {
+      worker.interrupt();
+    }
+  }
+
+  private void onShutdown() {
+    if (!isShuttingDown) {
+      isShuttingDown = true;
+      worker.interrupt();
+    }
+  }
+
+  /** Code that can't throw InterruptedException wraps it, so this follows the chain of causes. */
+  private static boolean isCancellation(Throwable thrown) {
+    var seen = new HashSet<Throwable>();
+    for (Throwable e = thrown; e instanceof Exception && seen.add(e); e = e.getCause()) {
+      if (e instanceof InterruptedException || e instanceof CancellationException
+          || e instanceof ClosedByInterruptException
+          || (e instanceof InterruptedIOException && !(e instanceof SocketTimeoutException))) {
+        return true;
+      }
+    }
+    return false;
+  }
+}
