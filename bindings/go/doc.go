@@ -10,7 +10,7 @@
 //	defer g.Release()
 //	return write(g.Context(), g.Token())
 //
-// For leader election, [Client.Campaign] waits to be elected and returns a Grant too.
+// For leader election, [Client.Lead] runs a function whenever the caller is the leader.
 // [Client.Leader] returns the current leader, and [Client.Observe] follows its changes.
 //
 // The layers, from the top: a Client gives each hold a [Session] of its own. A Session keeps one

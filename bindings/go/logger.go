@@ -58,6 +58,14 @@ func (l *logger) unanswered(election string, cause error) {
 		election, giveUpAfter.Seconds(), why))
 }
 
+func (l *logger) election(name, what string, cause error) {
+	// The program's Error method must not run under the mutex, which renewals need.
+	line := withCause(fmt.Sprintf("election %q: %s", name, what), cause)
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.enqueue(line)
+}
+
 func (l *logger) lost(h hold, cause error) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()

@@ -175,6 +175,25 @@ export interface Client extends Disposal {
  */
 export function connect(config?: Config | Endpoints): Client;
 
+/**
+ * Campaigns, runs `work` while this caller leads, and resigns once `work` has settled. After a loss
+ * or an outage it campaigns again, so `work` can run more than once. It resolves when `work` has
+ * returned without a loss, and after a shutdown. Until then it keeps the process alive.
+ *
+ * To shut down, abort `options.signal`. A shutdown or a loss aborts the signal that `work`
+ * receives. Close the client only after `lead` has settled, because closing resigns immediately.
+ *
+ * It rejects with an error of `work` if the cell confirms the resignation. Otherwise the error is
+ * logged, and counts as a loss. An AbortError or the reason of the aborted signal is not a failure.
+ * It also rejects with `closed`, and with any other error of `campaign` except `unavailable`.
+ */
+export function lead(
+  client: Client, name: string, value: string, options: Omit<CampaignOptions, "timeoutMs">,
+  work: (grant: Grant, signal: AbortSignal) => unknown): Promise<void>;
+export function lead(
+  client: Client, name: string, value: string,
+  work: (grant: Grant, signal: AbortSignal) => unknown): Promise<void>;
+
 export class HoldfastError extends Error {
   constructor(fields: { code: string; message: string; cause?: unknown });
   /** `leaseLost`, `unavailable`, `timeout`, `closed`, `released`, or a code of the HTTP API. */

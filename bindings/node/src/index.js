@@ -8,6 +8,7 @@
 
 const { Client } = require("./client.js");
 const { HoldfastError } = require("./errors.js");
+const { lead } = require("./lead.js");
 const { Session } = require("./session.js");
 
 /** @type {typeof import("../index").connect} */
@@ -16,4 +17,4 @@ function connect(config = {}) {
 }
 
 // CommonJS serves `import` too: Node finds the names in this literal.
-module.exports = { HoldfastError, Session, connect };
+module.exports = { HoldfastError, Session, connect, lead };

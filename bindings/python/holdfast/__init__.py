@@ -35,6 +35,7 @@ from holdfast._locks.cell import Cell, connect
 from holdfast._locks.election import Election
 from holdfast._locks.fence import Admission, Fence, FileFence, SqliteFence
 from holdfast._locks.grant import Grant
+from holdfast._locks.lead import Ending
 from holdfast._locks.lock import Lock
 from holdfast._locks.only_one import only_one
 from holdfast._locks.session import Session
@@ -93,7 +94,7 @@ __all__ = [
     "LeaseInfo", "LeaseLost", "Limits", "Lock", "LockDelay", "LockError", "LockInfo", "LockLost",
     "LockTimeout", "NodeStatus", "NotHeld", "Observer", "Owner", "PermissionDenied", "Quota",
     "ResourceExhausted", "Session", "SqliteFence", "Timeout", "TxnResult", "Unavailable", "Waiter",
-    "Watch", "Why", "connect", "Identity", "TLS", "Finding",
+    "Watch", "Why", "connect", "Identity", "TLS", "Finding", "Ending",
     "Barrier", "Counter", "DoubleBarrier", "Latch", "Party", "Queue", "only_one",
 ]
 

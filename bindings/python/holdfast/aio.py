@@ -16,11 +16,12 @@ of every method.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Generator, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
 from typing import TYPE_CHECKING, Any
 
 import holdfast
 from holdfast._aio.callbacks import in_loop
+from holdfast._aio.lead import lead
 from holdfast._aio.lock import Election, Grant, Lock, facade_of
 from holdfast._aio.recipes import Barrier, Counter, DoubleBarrier, Latch, Party, Queue
 from holdfast._aio.steps import Done, Facade, awaited, drive
@@ -83,6 +84,15 @@ class Cell(Facade[holdfast.Cell]):
                 in_loop(on_suspended, keep=True), in_loop(on_resumed, keep=True))))
 
         return _Opening(opening())
+
+    async def lead(self, name: str, value: bytes, work: Callable[[Grant], Awaitable[object]], *,
+                   ttl: Duration = 10.0) -> None:
+        """Like holdfast.Cell.lead(), but awaits `work(grant)` in the calling task.
+
+        A loss cancels only the work. To shut down, cancel the task: lead() waits for the work,
+        resigns, and raises CancelledError.
+        """
+        await lead(self._inner._candidate(name, value, ttl), work)
 
     def watch(self, prefix: str = "", from_revision: int | None = None) -> Watch:
         """The events of locks and keys whose names begin with `prefix`, for `async for`."""

@@ -1,6 +1,7 @@
 folder_files = files(
   '__init__.py',
   'callbacks.py',
+  'lead.py',
   'lock.py',
   'recipes.py',
   'steps.py',

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 import os
 import sys
@@ -12,7 +13,9 @@ from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
 from holdfast._locks.fence import checked_token
+from holdfast._locks.grant import Grant
 from holdfast._locks.holdings import CellHoldings, Holdings
+from holdfast._locks.lead import Candidate, Ending, lead
 from holdfast._locks.lock import Lock
 from holdfast._locks.modes import Mode, check_count, lock_wish, semaphore_wish
 from holdfast._locks.session import Session
@@ -26,7 +29,7 @@ from holdfast._runtime.exit import close_at_exit
 from holdfast._runtime.keys import as_text
 from holdfast._runtime.log import Log
 from holdfast._runtime.process import is_fork_server
-from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
+from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run, steps_of
 from holdfast._runtime.tls import TLS, Identity, file_names, identity
 from holdfast._runtime.values import (
     CellStatus,
@@ -205,6 +208,25 @@ class Cell(Connection):
         self._sessions.add(session)
         return session
 
+    def lead(self, name: str, value: bytes, work: Callable[[Grant, Ending], object], *,
+             stop: threading.Event | None = None, ttl: Duration = 10.0) -> None:
+        """Campaigns, calls `work(grant, ending)` as the leader, and resigns once it has returned.
+
+        The work runs in this thread, and must return when `ending` is set: after a loss, or when
+        the program sets `stop` to shut down. After a loss or an outage, lead() campaigns again. It
+        returns after a shutdown, or when the work has returned without a loss.
+
+        The work's exception is raised if the cell confirms the resignation. Otherwise it is logged,
+        and counts as a loss. SystemExit and KeyboardInterrupt always resign and propagate. Closing
+        this Cell resigns immediately, and lead() raises Unavailable once the work has returned.
+        """
+        lead(self._candidate(name, value, ttl, stop), work)
+
+    def _candidate(self, name: str, value: bytes, ttl: Duration,
+                   stop: threading.Event | None = None) -> Candidate:
+        open_session = functools.partial(steps_of(Cell.session), self)
+        return Candidate(self, open_session, name, value, ttl, stop)
+
     @blocking
     def whoami(self) -> Steps[Identity]:
         """As whom the cell takes this client's calls."""
@@ -313,6 +335,7 @@ class Cell(Connection):
 
     def _begin_closing(self) -> list[Holdings]:
         self._follow_fork()
+        self._is_closing = True
         return [each for each in (*self._sessions, *self._holdings.values()) if not each._is_over]
 
     def _end_closing(self, alive: list[Holdings]) -> None:

@@ -7,6 +7,7 @@ folder_files = files(
   'grant.py',
   'handed.py',
   'holdings.py',
+  'lead.py',
   'lock.py',
   'modes.py',
   'only_one.py',

@@ -1,0 +1,204 @@
+"""Cell.lead(), and the steps that it shares with the asyncio form."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import logging
+import threading
+import time
+from collections.abc import Callable
+
+from holdfast import _holdfast
+from holdfast._locks.grant import Grant
+from holdfast._locks.session import Session
+from holdfast._runtime.agent import Agent, this_agent
+from holdfast._runtime.connection import Connection
+from holdfast._runtime.durations import Deadline, Duration, milliseconds, wait_ns
+from holdfast._runtime.errors import Error, LeaseLost, NotHeld, Timeout, Unavailable, failures_about
+from holdfast._runtime.keys import as_bytes, as_text
+from holdfast._runtime.steps import Steps, T, Wait, run
+
+# The stop event is polled, because a signal handler's set() can deadlock with wait(). The grant is
+# polled, because Grant.lost needs a thread.
+_POLL_S = 0.05
+_PAUSE_S = 1.0
+_MUST_BLOCK = "holdfast.Cell.lead() can't run an async def: use holdfast.aio.Cell.lead()"
+
+_log = logging.getLogger("holdfast")
+
+
+class Ending:
+    """Tells the work of Cell.lead() when to return. Any thread may use it."""
+
+    _grant: Grant
+    _is_stopped: Callable[[], bool]
+
+    def __init__(self) -> None:
+        raise TypeError("holdfast.Ending has no public constructor: Cell.lead() passes one to its "
+                        "work")
+
+    @classmethod
+    def _of(cls, grant: Grant, is_stopped: Callable[[], bool]) -> Ending:
+        ending = object.__new__(cls)
+        ending._grant, ending._is_stopped = grant, is_stopped
+        return ending
+
+    def is_set(self) -> bool:
+        """True if the `stop` event is set, or the grant isn't held."""
+        return self._is_stopped() or not self._grant.held
+
+    def wait(self, timeout: Duration | None = None) -> bool:
+        """Waits until is_set(), and returns True. Returns False if the timeout expires first."""
+        deadline = Deadline(timeout)
+        while not self.is_set():
+            if (left := deadline.left) == 0:
+                return False
+            run(_sleep(min(poll_interval(self._grant), left or _POLL_S)))
+        return True
+
+
+def poll_interval(grant: Grant) -> float:
+    """The time until the next check of `held`, which must not come after the lease's deadline."""
+    return min(_POLL_S, grant.remaining)
+
+
+class Candidate:
+    """The state of one call of lead(). Each campaign has a new session."""
+
+    def __init__(self, cell: Connection, open_session: Callable[[Duration], Steps[Session]],
+                 name: str, value: bytes, ttl: Duration, stop: threading.Event | None) -> None:
+        self._cell = cell
+        self._open_session = open_session
+        self._name = as_text("name", name)
+        self._value = as_bytes(value)
+        self._ttl = ttl
+        self._stop = stop
+        self._was_stopped = False
+        self._session: Session | None = None
+        # An outage must not hide an invalid argument.
+        cell._check_process()
+        with failures_about(name):
+            cell._native.check((self._name, "exclusive", "", 0, 1, self._value, 0),
+                               milliseconds("a ttl", ttl, "ttl"))
+
+    def is_stopped(self) -> bool:
+        """Stays true if the program clears the event, since the work may be stopping by then."""
+        if self._stop is not None and self._stop.is_set():
+            self._was_stopped = True
+        return self._was_stopped
+
+    def campaign(self, agent: Agent) -> Steps[Grant | None]:
+        """Returns None after a shutdown or a failed attempt. close_session() must follow."""
+        try:
+            return (yield from self._unless_stopped(self._campaign(agent)))
+        except Error as error:
+            if self.is_stopped() or self._cell._is_closing:
+                return None  # pause() reports a closure
+            if not isinstance(error, Unavailable | Timeout | LeaseLost):
+                raise
+            _log.warning("election %r: the campaign failed, and will be retried: %s", self._name,
+                         error)
+            return None
+
+    def resign(self, grant: Grant, failure: BaseException | None) -> Steps[bool]:
+        """Returns False if the term counts as lost, and otherwise raises any failure of the work.
+
+        `held` can't classify a failure: after a forced release, a fenced write fails before the
+        client notices the loss.
+        """
+        was_held, deadline = grant.held, grant.deadline
+        try:
+            grant._begin_release()  # unlike release(), this allows that the work has resigned
+            yield from grant._confirm(stops=False)
+        except Error as error:
+            if failure is not None:
+                _log.warning("election %r: the work failed in a term that counts as lost: %r",
+                             self._name, failure, exc_info=failure)
+                return False
+            # If the work returned in time, a lease that expires afterwards is not a loss.
+            has_expired = (grant._holdings._is_over
+                           and time.clock_gettime(time.CLOCK_BOOTTIME) >= deadline)
+            if not was_held or (isinstance(error, NotHeld) and not has_expired):
+                return False
+            _log.warning("election %r: the resignation is unconfirmed: %s", self._name, error)
+        if failure is not None:
+            raise failure
+        return True
+
+    def close_session(self) -> Steps[None]:
+        """Also leaves the queue, or resigns after an exception such as SystemExit."""
+        session, self._session = self._session, None
+        if session is not None:
+            with contextlib.suppress(Error):  # the lease then expires
+                yield from session._close(stops=True)
+
+    def pause(self) -> Steps[None]:
+        """Waits until the next campaign is due. Raises Unavailable if the Cell is closed."""
+        deadline = Deadline(_PAUSE_S)
+        while not self.is_stopped() and (left := deadline.left):
+            if self._cell._is_closing:
+                raise Unavailable("the connection to the cell was closed", lock=self._name)
+            yield from _sleep(min(left, _POLL_S))
+
+    def _campaign(self, agent: Agent) -> Steps[Grant | None]:
+        self._session = session = yield from self._open_session(self._ttl)
+        return (yield from session.election(self._name)._campaign(self._value, None, agent))
+
+    def _unless_stopped(self, steps: Steps[T]) -> Steps[T | None]:
+        """Slices the waits of one request, because a new one would lose its place in the queue."""
+        with contextlib.closing(steps):
+            while True:
+                try:
+                    wait = next(steps)
+                except StopIteration as end:
+                    result: T = end.value
+                    return result
+                if self._stop is None:
+                    yield wait
+                    continue
+                deadline = Deadline(None if wait.timeout_ns is None else wait.timeout_ns / 1e9)
+                while not wait.pending.done and deadline.left != 0:
+                    if self.is_stopped():
+                        return None
+                    yield Wait(wait.pending, wait_ns(_POLL_S))
+
+
+def lead(candidate: Candidate, work: Callable[[Grant, Ending], object]) -> None:
+    check_callable(work)
+    if any(map(inspect.iscoroutinefunction, (work, type(work).__call__))):
+        raise TypeError(_MUST_BLOCK)
+    while not candidate.is_stopped():
+        try:
+            grant = run(candidate.campaign(this_agent()))
+            if grant is not None:
+                failure = _call(work, grant, Ending._of(grant, candidate.is_stopped))
+                if run(candidate.resign(grant, failure)):
+                    return
+        finally:
+            run(candidate.close_session())
+        run(candidate.pause())
+
+
+def check_callable(work: object) -> None:
+    """Otherwise a standby would fail only once it is elected."""
+    if not callable(work):
+        raise TypeError(f"argument 'work' must be a function, not {type(work).__name__}")
+
+
+def _call(work: Callable[[Grant, Ending], object], grant: Grant,
+          ending: Ending) -> Exception | None:
+    """Returns the work's failure."""
+    try:
+        result = None if ending.is_set() else work(grant, ending)
+    except Exception as failure:
+        return failure
+    if inspect.iscoroutine(result):  # a lambda or a decorator has hidden an async def
+        result.close()
+        return TypeError(_MUST_BLOCK)
+    return None
+
+
+def _sleep(seconds: float) -> Steps[None]:
+    """Unlike an unpatched time.sleep(), this lets other greenlets and tasks run."""
+    yield Wait(_holdfast.new_pending(), wait_ns(seconds))
