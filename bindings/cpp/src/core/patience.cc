@@ -14,6 +14,8 @@ namespace {
 
 // An answer that takes longer tells of a stopped or crowded node, not of its distance.
 constexpr Duration kMaxRoundTrip = Duration::from_ms(1500);
+constexpr Duration kAssumedRoundTrip = Duration::from_ms(700);  // until one has been measured
+constexpr Duration kRoundTripJitter = Duration::from_ms(100);
 constexpr Duration kMaxSpare = Duration::from_ms(5000);
 constexpr int kMaxDoublings = 5;
 constexpr Duration kMaxLinkWait = Duration::from_ms(30'000);
@@ -34,6 +36,7 @@ Duration limit_of(Silence::Of kind) {
 }  // namespace
 
 void Patience::on_dialled(Instant now) {
+  if (is_accepted()) earlier_round_trip_ = round_trip();
   heard_at_ = now;
   connect_time_.reset();
   quickest_.reset();
@@ -58,6 +61,10 @@ void Patience::on_overdue(Instant now) {
 // A tunnel accepts at once, however far its other end is. So an answer counts before that.
 Duration Patience::round_trip() const {
   return std::min(quickest_.value_or(connect_time_.value_or(Duration{})), kMaxRoundTrip);
+}
+
+Duration Patience::time_to_accept() const {
+  return earlier_round_trip_.value_or(kAssumedRoundTrip) + kRoundTripJitter;
 }
 
 Instant Patience::overdue_at(Silence silence) const {

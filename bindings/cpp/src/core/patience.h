@@ -72,6 +72,7 @@ class Patience {
   bool is_accepted() const { return connect_time_.has_value(); }
   base::Instant heard_at() const { return heard_at_; }  // or dialled
   base::Duration round_trip() const;
+  base::Duration time_to_accept() const;  // what a connect to a healthy host may take
   base::Instant overdue_at(Silence silence) const;
   base::Duration least_wait(const Silence& silence) const;
 
@@ -81,7 +82,8 @@ class Patience {
 
   base::Instant heard_at_;
   std::optional<base::Duration> connect_time_;
-  std::optional<base::Duration> quickest_;  // answer on this connection
+  std::optional<base::Duration> quickest_;            // answer on this connection
+  std::optional<base::Duration> earlier_round_trip_;  // of the last accepted connection
   int doublings_ = 0;
   base::Instant forget_at_;
 };

@@ -215,6 +215,7 @@ void Router::learn_members() {
 void Router::connect(uint32_t index, Instant now, Effects& fx) {
   Node& node = nodes_[index];
   if (node.state == Node::State::kConnecting || node.state == Node::State::kUp) return;
+  close_surplus_connects(index, fx);
   node.state = Node::State::kConnecting;
   node.connection = new_connection();
   node.patience.on_dialled(now);

@@ -45,6 +45,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -213,12 +214,15 @@ class Router {
 
   // router_attempts.cc
   bool may_be_balancer(uint32_t node) const;
+  bool may_add_attempt(uint32_t node) const;
+  std::vector<ConnectionId> unaccepted_attempts(uint32_t node) const;
   base::Instant next_attempt_at(uint32_t node) const;
   void set_attempt_aside(uint32_t node);
   Attempts::iterator find_attempt(ConnectionId connection);
   // These two do nothing unless the connection was set aside.
   void resume_attempt(ConnectionId connection);
   void forget_attempt(ConnectionId connection);
+  void close_surplus_connects(uint32_t node, Effects& fx);  // before a new one starts
   void close_attempts(uint32_t node, Effects& fx);
 
   // router_relays.cc
@@ -250,6 +254,7 @@ class Router {
   std::vector<Node> nodes_;
   Kept kept_;
   Attempts set_aside_;
+  std::multiset<uint32_t> closed_connects_;  // a node's index for each surplus connect
   std::vector<ConnectionId> newly_kept_;
   std::vector<Question> questions_;
   uint32_t leader_ = kNoNode;

@@ -5,8 +5,13 @@
 // A lease has no time for several timeouts in a row, and a shorter timeout would never let a slow
 // connection succeed. So an unanswered attempt is set aside, still open, and the next one starts.
 // The first to get a response becomes the endpoint's connection.
+//
+// Until something accepts it, a connect has a socket for each address of the host name, so an
+// outage could exhaust the program's descriptors. Only two such connects stay open: the oldest, in
+// case the link is slow, and the newest.
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "bindings/cpp/src/core/router.h"
 #include "lockcore/base/mutant.h"
@@ -24,12 +29,27 @@ bool Router::may_be_balancer(uint32_t index) const {
   return cell_.id == 0 ? configured_ == 1 : cell_.members.size() > 1 && !cell_.lists(address);
 }
 
+// Closed connects count too, so that the series ends with an attempt that gets a full timeout.
+bool Router::may_add_attempt(uint32_t index) const {
+  return set_aside_.count(index) + closed_connects_.count(index) + 1 < kMaxAttempts;
+}
+
+// The set-aside attempts that nothing has accepted, the oldest first.
+std::vector<ConnectionId> Router::unaccepted_attempts(uint32_t index) const {
+  std::vector<ConnectionId> found;
+  for (const auto& [endpoint, attempt] : set_aside_) {
+    if (endpoint == index && !attempt.patience.is_accepted()) found.push_back(attempt.connection);
+  }
+  std::ranges::sort(found);  // resume_attempt() reorders them
+  return found;
+}
+
 // Attempts overlap only after a timeout at this endpoint, and while no other node responds.
 Instant Router::next_attempt_at(uint32_t index) const {
   const Node& node = nodes_[index];
   if (!node.was_silent || node.answered) return kNever;
   if (HF_MUTANT(only_accepted_attempts_overlap) && !node.patience.is_accepted()) return kNever;
-  if (!may_be_balancer(index) || set_aside_.count(index) + 1 >= kMaxAttempts) return kNever;
+  if (!may_be_balancer(index) || !may_add_attempt(index)) return kNever;
   // The attempt waits for its TCP and TLS handshakes, and then for its first response.
   const Instant since =
       node.state == Node::State::kUp ? node.owes_since() : node.patience.heard_at();
@@ -41,7 +61,10 @@ Instant Router::next_attempt_at(uint32_t index) const {
   // On a slow link, each attempt occupies a connection on a healthy node. So they are spread over
   // the time that is left, and a client that can wait for a timeout doesn't overlap them at all.
   const base::Duration share = (needs_.next_deadline - since) / int64_t{kMaxAttempts};
-  return since + std::max(share, kPatience) + node.patience.round_trip();
+  const base::Duration wait = std::max(share, kPatience) + node.patience.round_trip();
+  if (node.patience.is_accepted() || unaccepted_attempts(index).empty()) return since + wait;
+  // The next attempt closes this one, so a distant host must have had time to accept it.
+  return since + std::max(wait, node.patience.time_to_accept());
 }
 
 void Router::set_overdue_attempts_aside(Instant now, Effects& fx) {
@@ -50,7 +73,7 @@ void Router::set_overdue_attempts_aside(Instant now, Effects& fx) {
     Node& node = nodes_[i];
     const bool is_attempt = node.connection != 0 && !node.answered && i != leader_;
     if (!is_attempt || !may_be_balancer(i) || now < overdue_at(i)) continue;
-    if (set_aside_.count(i) + 1 < kMaxAttempts) {
+    if (may_add_attempt(i)) {
       node.was_silent = true;
       set_attempt_aside(i);
     } else {
@@ -92,7 +115,17 @@ void Router::forget_attempt(ConnectionId connection) {
   set_aside_.erase(attempt);
 }
 
+void Router::close_surplus_connects(uint32_t index, Effects& fx) {
+  const std::vector<ConnectionId> connects = unaccepted_attempts(index);
+  for (size_t i = 1; i < connects.size(); ++i) {
+    fx.closes.push_back(connects[i]);
+    set_aside_.erase(find_attempt(connects[i]));
+    closed_connects_.insert(index);
+  }
+}
+
 void Router::close_attempts(uint32_t index, Effects& fx) {
+  closed_connects_.erase(index);
   while (const auto attempt = set_aside_.extract(index)) {
     fx.closes.push_back(attempt.mapped().connection);
   }

@@ -91,7 +91,8 @@ void Router::close_replaced(Effects& fx) {
     const bool is_replaced = node.is_shown() && (index != doubted_ || node.id == kept.id);
     if (is_replaced) close_kept(kept.connection, fx);
   }
-  for (uint32_t i = 0; i < configured_ && !set_aside_.empty(); ++i) {
+  if (set_aside_.empty() && closed_connects_.empty()) return;
+  for (uint32_t i = 0; i < configured_; ++i) {
     if (nodes_[i].is_shown() || leader() != 0) close_attempts(i, fx);
   }
 }

@@ -52,6 +52,46 @@ struct Balanced : Script {
   std::vector<ConnectionId> attempts;
 };
 
+// The same client at an endpoint that accepts nothing. `attempts` omits the first, which timed out.
+struct Blackholed : Script {
+  explicit Blackholed(std::optional<int64_t> earlier_round_trip_ms = std::nullopt)
+      : Script({"balancer:1"}, /*request_timeout_ms=*/3000) {
+    begin_read();
+    if (earlier_round_trip_ms) {
+      advance(*earlier_round_trip_ms);
+      accept_all();
+      cut("balancer:1");
+    }
+    run_until_attempts(2);
+    attempts.erase(attempts.begin());
+  }
+
+  void begin_read() {
+    outcomes.erase(1);
+    with([&](Effects& fx) { core.read(1, DescribeRequest{"l"}, now, fx); });
+  }
+  // Returns the milliseconds that this took.
+  int64_t run_until_attempts(size_t count) {
+    int64_t ms = 0;
+    for (; ms < 20'000 && attempts.size() < count; ms += 10) {
+      advance(10);
+      if (completed(1)) begin_read();
+      for (const auto& wanted : std::exchange(connecting, {})) attempts.push_back(wanted.first);
+    }
+    REQUIRE(attempts.size() == count);
+    return ms;
+  }
+  std::set<size_t> open_attempts() const {
+    std::set<size_t> found;
+    for (size_t i = 0; i < attempts.size(); ++i) {
+      if (!closed.contains(attempts[i])) found.insert(i);
+    }
+    return found;
+  }
+
+  std::vector<ConnectionId> attempts;
+};
+
 }  // namespace
 
 TEST_CASE("attempts: the first to get a response is used, and the others are closed") {
@@ -70,18 +110,56 @@ TEST_CASE("attempts: the first to get a response is used, and the others are clo
 }
 
 TEST_CASE("attempts: they overlap even if nothing accepts them") {
-  for (size_t winner = 0; winner < 3; ++winner) {
+  for (size_t winner = 0; winner < 2; ++winner) {
     Script s({"balancer:1"});
     s.with([&](Effects& fx) { s.core.read(1, DescribeRequest{"l"}, s.now, fx); });
     s.advance(kConnectTimeout.ms_floor() - 10);
     CHECK(s.connecting.size() == 1);
-    s.advance(1200);
-    REQUIRE(s.connecting.size() == 3);
+    s.advance(1600);
+    REQUIRE(s.connecting.size() == 2);
     s.connecting = {s.connecting[winner]};
     s.settle_on("balancer:1");
     CHECK(s.count<DescribeRequest>() == 1);
     CHECK(s.closed.size() == 3);  // the one that timed out, and the two that lost
   }
+}
+
+TEST_CASE("attempts: only the oldest and the newest unaccepted ones stay open, but all count") {
+  Blackholed s;
+  for (size_t newest = 0; newest < 3 * kMaxAttempts; ++newest) {
+    s.run_until_attempts(newest + 1);
+    const size_t oldest = newest - newest % kMaxAttempts;
+    CHECK(s.open_attempts() == std::set{oldest, newest});
+  }
+}
+
+TEST_CASE("attempts: an accepted one stays open beside the two unaccepted ones") {
+  for (const size_t accepted : {0, 1}) {
+    Blackholed s;
+    s.run_until_attempts(2);
+    s.with([&](Effects& fx) { s.core.on_progress(s.attempts[accepted], s.now, fx); });
+    s.run_until_attempts(5);
+    CHECK(s.open_attempts() == std::set<size_t>{0, 1, 4});
+  }
+}
+
+TEST_CASE("attempts: the oldest stays open after it has asked for a relay") {
+  Blackholed s;
+  s.run_until_attempts(2);
+  s.with([&](Effects& fx) { s.core.on_needs_relay(s.attempts[0], false, s.now, fx); });
+  s.run_until_attempts(3);
+  CHECK(s.open_attempts() == std::set<size_t>{0, 2});
+}
+
+TEST_CASE("attempts: an unaccepted one gets a round trip before the next one closes it") {
+  const auto lifetime_ms = [](std::optional<int64_t> earlier_round_trip_ms) {
+    Blackholed s(earlier_round_trip_ms);
+    CHECK(s.run_until_attempts(2) < 500);  // this closes nothing
+    return s.run_until_attempts(3);
+  };
+  CHECK(lifetime_ms(1) < 500);
+  CHECK(lifetime_ms(1200) > 1200);
+  CHECK(lifetime_ms(std::nullopt) > 700);
 }
 
 TEST_CASE("attempts: a status call reconnects after a timeout, and still takes a late response") {
@@ -105,7 +183,7 @@ TEST_CASE("attempts: a long status call keeps a limited number open") {
   s.with([&](Effects& fx) { s.core.status(1, s.now, fx); });
   while (!s.completed(1)) {
     s.advance(1000);
-    CHECK(s.connecting.size() <= kMaxAttempts);
+    CHECK(s.connecting.size() <= 2);
   }
 }
 
