@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import _thread
+import contextlib
 import operator
 import os
 import sqlite3
 import threading
 import weakref
+from collections.abc import Callable
 from types import TracebackType
 from typing import Literal, get_args
 
@@ -50,47 +53,211 @@ def _check(lock: str, token: int, mode: str, seen: dict[str, int]) -> None:
                          "a newer holder was here", lock=lock, token=token)
 
 
-# -- forks -----------------------------------------------------------------------------------------
+# -- SQLite connections and forks ------------------------------------------------------------------
+
+# Not threading.RLock: gevent and eventlet replace it with Python code, which deadlocks if a signal
+# handler reenters it halfway, and which can't wait in the hub.
+_new_mutex: Callable[[], threading.RLock] = getattr(_thread, "RLock")
 
 
-class _IdleAtForks:
-    """A fork waits until no thread is inside this fence, so the child gets one that it can use."""
+class _Database:
+    """Runs one transaction at a time on the connection of a SqliteFence.
 
-    def __init__(self) -> None:
-        self._mutex = threading.Lock()
+    A signal handler or finalizer can't wait for the transaction that it has interrupted. It cancels
+    that transaction by closing its cursor, and run() then starts over.
+    """
+
+    def __init__(self, source: str | os.PathLike[str] | sqlite3.Connection) -> None:
+        self.mutex = _new_mutex()
+        self.is_own = not isinstance(source, sqlite3.Connection)
+        self._source = source
+        self._closes_at_fork = self.is_own
+        self._closed = False
+        self._connections: list[sqlite3.Connection] = []  # two, if a handler connected meanwhile
+        self._cursors: set[sqlite3.Cursor] = set()
+        self._cancellations = 0
         with _fork_mutex:
-            _fences.add(self)
+            _databases.add(weakref.ref(self, _databases.discard))
+        if self.is_own:
+            self.run(self._resolve_path)
 
-    def _prepare_fork(self) -> None:
-        """Called with the mutex held."""
+    def run(self, work: Callable[[sqlite3.Cursor], object]) -> None:
+        """`work` must be idempotent, and use the cursor for all statements, including COMMIT."""
+        forks = _holdfast.count_forks()
+        with self.mutex:
+            while True:
+                cancellations = self._cancellations
+                try:
+                    return self._attempt(work, forks)
+                except sqlite3.ProgrammingError:
+                    if cancellations == self._cancellations:
+                        raise
+                finally:
+                    if _forks:  # a handler may have called us after the fork's hook
+                        self.prepare_fork()
+
+    def connection(self) -> sqlite3.Connection:
+        if isinstance(self._source, sqlite3.Connection):
+            return self._source
+        while not self._closed:
+            for connection in self._connections.copy():
+                if _is_open(connection):
+                    return connection
+                with contextlib.suppress(ValueError):
+                    self._connections.remove(connection)
+            self._connect(self._source)
+        raise sqlite3.ProgrammingError("Cannot operate on a closed database.")
+
+    def close(self) -> None:
+        with self.mutex:
+            if self.is_own:
+                self._closed = True
+                self._disconnect()
+
+    def prepare_fork(self) -> None:
+        """The caller must hold the mutex."""
+        # A child inherits none of SQLite's file locks, but its connection would rely on them. Even
+        # closing it there would roll back the parent's transaction, and delete the journal.
+        if self._closes_at_fork:
+            with contextlib.suppress(Error):  # the child's calls then raise the same error
+                self._disconnect()
+
+    def cancel_in_child(self) -> None:
+        if not self.is_own:
+            with contextlib.suppress(Error):
+                self._cancel(self._cursors.copy())
+
+    def _attempt(self, work: Callable[[sqlite3.Cursor], object], forks: int) -> None:
+        cursor = self.connection().cursor()
+        cursor.row_factory = None
+        try:
+            self._cursors.add(cursor)
+            if not self.is_own and forks != _holdfast.count_forks():
+                raise Forked("this fence's SQLite connection belongs to the parent process; open "
+                             "another in the child")
+            self._cancel(self._cursors - {cursor})
+            if self.is_own:
+                _roll_back(cursor)  # the transaction of a cancelled call
+                # A commit ends by deleting the journal. With FULL, a power failure can bring the
+                # journal back.
+                cursor.execute("PRAGMA synchronous=EXTRA")
+            work(cursor)
+        finally:
+            self._close_cursor(cursor)
+
+    def _resolve_path(self, cursor: sqlite3.Cursor) -> None:
+        cursor.connection.text_factory = bytes  # the file's path need not be UTF-8
+        _, _, file = cursor.execute("PRAGMA database_list").fetchone()
+        if file:
+            self._source = os.fsdecode(file)
+        else:
+            self._closes_at_fork = False  # a database in memory would lose its marks
+
+    def _connect(self, path: str | os.PathLike[str]) -> None:
+        forks = _holdfast.count_forks()
+        connection = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
+        self._connections.append(connection)
+        if forks != _holdfast.count_forks():
+            # The fork's hook missed it. Closing it is safe, because it has never locked the file.
+            connection.close()
+
+    def _disconnect(self) -> None:
+        self._cancel(self._cursors.copy())  # an unfinished SELECT would keep the file open
+        for connection in filter(_is_open, self._connections.copy()):
+            self._cancellations += 1
+            connection.close()
+
+    def _cancel(self, cursors: set[sqlite3.Cursor]) -> None:
+        for cursor in cursors:
+            self._cancellations += 1
+            self._close_cursor(cursor)
+
+    def _close_cursor(self, cursor: sqlite3.Cursor) -> None:
+        try:
+            cursor.close()
+        except sqlite3.ProgrammingError as error:
+            if _is_open(cursor.connection):
+                # Python 3.11 can collect garbage inside execute().
+                raise Error("a finalizer or callback can't use a SqliteFence while it interrupts "
+                            "one of that fence's SQL statements") from error
+        self._cursors.discard(cursor)
 
 
-_fork_mutex = threading.Lock()
-_fences: weakref.WeakSet[_IdleAtForks] = weakref.WeakSet()
-_paused: list[_IdleAtForks] = []
+def _is_open(connection: sqlite3.Connection) -> bool:
+    try:
+        connection.in_transaction
+    except sqlite3.ProgrammingError:
+        return False
+    return True
+
+
+def _roll_back(cursor: sqlite3.Cursor) -> None:
+    """Does nothing if the cursor's call was cancelled: the transaction is no longer its own."""
+    with contextlib.suppress(sqlite3.ProgrammingError):
+        if cursor.connection.in_transaction:
+            cursor.execute("ROLLBACK")
+
+
+_fork_mutex = _new_mutex()
+_databases: set[weakref.ref[_Database]] = set()  # unlike a WeakSet, it can be copied atomically
+_forks: list[list[threading.RLock]] = []  # the mutexes of each nested fork; under _fork_mutex
+
+
+def _all_databases() -> list[_Database]:
+    return [database for ref in _databases.copy() if (database := ref()) is not None]
 
 
 def _pause_all() -> None:
-    _fork_mutex.acquire()
-    for fence in list(_fences):
-        fence._mutex.acquire()
-        _paused.append(fence)
-        fence._prepare_fork()
+    """Waits until no other thread uses a database, so that the child can use them all."""
+    # Other threads may be waiting for the file lock of a transaction that this fork interrupts.
+    for database in _all_databases():
+        if database.mutex.acquire(blocking=False):
+            try:
+                database.prepare_fork()
+            finally:
+                database.mutex.release()
+    with contextlib.ExitStack() as reacquire:
+        if not _fork_mutex.acquire(blocking=False):
+            _lend_mutexes(reacquire)
+            _fork_mutex.acquire()
+        held = [_fork_mutex]
+        _forks.append(held)
+        for database in _all_databases():
+            database.mutex.acquire()
+            held.append(database.mutex)
+            database.prepare_fork()
+
+
+def _lend_mutexes(reacquire: contextlib.ExitStack) -> None:
+    """Releases the mutexes of this thread's interrupted calls, for another thread's fork."""
+    for database in _all_databases():
+        with contextlib.suppress(RuntimeError):  # this thread doesn't hold it, or no longer does
+            while True:
+                database.mutex.release()
+                reacquire.callback(database.mutex.acquire)
 
 
 def _resume_all() -> None:
-    while _paused:
-        _paused.pop()._mutex.release()
-    _fork_mutex.release()
+    # If a handler's exception aborted _pause_all(), the list is empty or is another thread's.
+    if _fork_mutex.acquire(blocking=False):
+        for mutex in _forks.pop() if _forks else []:
+            mutex.release()
+        _fork_mutex.release()
 
 
-os.register_at_fork(before=_pause_all, after_in_parent=_resume_all, after_in_child=_resume_all)
+def _resume_in_child() -> None:
+    for database in _all_databases():
+        database.cancel_in_child()
+    _resume_all()
+
+
+os.register_at_fork(before=_pause_all, after_in_parent=_resume_all, after_in_child=_resume_in_child)
 
 
 # -- in memory, and in SQLite ----------------------------------------------------------------------
 
 
-class Fence(_IdleAtForks):
+class Fence:
     """Remembers, of each lock and mode, the greatest token that it has admitted.
 
     >>> fence = holdfast.Fence()
@@ -105,16 +272,25 @@ class Fence(_IdleAtForks):
     """
 
     def __init__(self) -> None:
-        super().__init__()
-        self._admitted: dict[str, dict[str, int]] = {}
+        self._admitted: dict[str, set[tuple[str, int]]] = {}
 
     def admit(self, lock: str, token: int, mode: Mode = "exclusive") -> None:
         """Fenced: a newer holder, whose mode doesn't go together with this one, was seen."""
         token, kind = _checked(lock, token, mode)
-        with self._mutex:
-            seen = self._admitted.setdefault(lock, {})
-            _check(lock, token, kind, seen)
-            seen[kind] = max(token, seen.get(kind, 0))
+        # No mutex, which a signal handler or a forked child could find locked. Each operation on
+        # the set is atomic, and a mark is removed only when its mode has a greater one.
+        marks = self._admitted.setdefault(lock, set())
+        _check(lock, token, kind, _greatest(marks.copy()))
+        marks.add((kind, token))
+        snapshot = marks.copy()
+        seen = _greatest(snapshot)
+        marks.difference_update(snapshot.difference(seen.items()))
+        _check(lock, token, kind, seen)  # a newer holder may have come since the first check
+
+
+def _greatest(marks: set[tuple[str, int]]) -> dict[str, int]:
+    """The greatest token of each mode."""
+    return dict(sorted(marks))
 
 
 _TABLE = ("CREATE TABLE IF NOT EXISTS holdfast_fence (lock TEXT NOT NULL, mode TEXT NOT NULL, "
@@ -128,7 +304,7 @@ _MARKS = ("SELECT CASE mode "
           "FROM holdfast_fence WHERE lock = ?")
 
 
-class SqliteFence(_IdleAtForks):
+class SqliteFence:
     """A fence whose marks are in the table holdfast_fence of an SQLite database.
 
     With a connection, the mark is a part of the caller's transaction: the mark and the write that
@@ -147,18 +323,8 @@ class SqliteFence(_IdleAtForks):
     """
 
     def __init__(self, database: str | os.PathLike[str] | sqlite3.Connection) -> None:
-        self._own = not isinstance(database, sqlite3.Connection)
-        self._file = ""  # of its own connection, until close(); empty for a database in memory
-        self._closed_for_fork = False
-        super().__init__()
-        with self._mutex:
-            if isinstance(database, sqlite3.Connection):
-                self._connection = database
-            else:
-                self._connection = _connect(database)
-                _, _, file = self._connection.execute("PRAGMA database_list").fetchone()
-                self._file = os.fsdecode(file)
-            self._connection.execute(_TABLE)
+        self._database = _Database(database)
+        self._database.run(lambda cursor: cursor.execute(_TABLE))
 
     def admit(self, lock: str, token: int, mode: Mode = "exclusive") -> None:
         """Fenced: a newer holder, whose mode doesn't go together with this one, was seen.
@@ -168,37 +334,36 @@ class SqliteFence(_IdleAtForks):
         InvalidArgument: the connection is in autocommit mode, and no transaction is open.
         """
         token, kind = _checked(lock, token, mode)
-        with self._mutex:
-            if self._closed_for_fork:
-                self._connection, self._closed_for_fork = _connect(self._file), False
-            connection = self._connection
-            if connection.in_transaction:
-                self._mark(lock, token, kind)
-                return
-            if not self._own and _commits_by_itself(connection):
-                raise InvalidArgument("the fence must record the token in the same transaction as "
-                                      "your write, but this connection is in autocommit mode: "
-                                      "execute BEGIN IMMEDIATE first, and COMMIT after the write")
-            try:
-                # Two writers must not both look before either marks.
-                connection.execute("BEGIN IMMEDIATE")
-                self._mark(lock, token, kind)
-                if self._own:
-                    connection.commit()
-            except BaseException:
-                connection.rollback()
-                raise
+        self._database.run(lambda cursor: self._admit(cursor, lock, token, kind))
 
     def close(self) -> None:
         """Closes its own connection; a caller's stays open."""
-        with self._mutex:
-            if self._own:
-                self._file, self._closed_for_fork = "", False
-                self._connection.close()
+        self._database.close()
 
-    def _mark(self, lock: str, token: int, mode: str) -> None:
-        cursor = self._connection.cursor()
-        cursor.row_factory = None
+    @property
+    def _connection(self) -> sqlite3.Connection:
+        """For tests."""
+        return self._database.connection()
+
+    def _admit(self, cursor: sqlite3.Cursor, lock: str, token: int, mode: str) -> None:
+        if cursor.connection.in_transaction:
+            self._mark(cursor, lock, token, mode)
+            return
+        if not self._database.is_own and _commits_by_itself(cursor.connection):
+            raise InvalidArgument("the fence must record the token in the same transaction as "
+                                  "your write, but this connection is in autocommit mode: "
+                                  "execute BEGIN IMMEDIATE first, and COMMIT after the write")
+        try:
+            # Two writers must not both look before either marks.
+            cursor.execute("BEGIN IMMEDIATE")
+            self._mark(cursor, lock, token, mode)
+            if self._database.is_own:
+                cursor.execute("COMMIT")
+        except BaseException:
+            _roll_back(cursor)
+            raise
+
+    def _mark(self, cursor: sqlite3.Cursor, lock: str, token: int, mode: str) -> None:
         cursor.execute(_TABLE)  # a rollback may have undone the constructor's
         rows = cursor.execute(_MARKS, (lock,)).fetchall()
         if any(None in row for row in rows):
@@ -214,21 +379,6 @@ class SqliteFence(_IdleAtForks):
             cursor.execute("INSERT OR REPLACE INTO holdfast_fence VALUES (?, ?, ?)",
                            (lock, mode, token))
 
-    def _prepare_fork(self) -> None:
-        # A child inherits none of SQLite's file locks, but its connection would rely on them.
-        if self._file:
-            self._connection.close()
-            self._closed_for_fork = True
-
-
-def _connect(file: str | os.PathLike[str]) -> sqlite3.Connection:
-    """A connection whose transactions are begun by hand."""
-    connection = sqlite3.connect(file, isolation_level=None, check_same_thread=False)
-    connection.text_factory = bytes  # the file's path need not be UTF-8
-    # A commit ends by deleting the journal. With FULL, a power failure can bring the journal back.
-    connection.execute("PRAGMA synchronous=EXTRA")
-    return connection
-
 
 def _commits_by_itself(connection: sqlite3.Connection) -> bool:
     # Python 3.12 has a second way to say it.
@@ -243,9 +393,9 @@ class Admission:
     of its `with` statement, or until its last reference goes. A forked child is not admitted, and
     nothing that the child does ends its parent's admission."""
 
-    def __init__(self, native: _holdfast.Admission) -> None:
+    def __init__(self, native: _holdfast.Admission, pid: int) -> None:
         self._native = native
-        self._pid = os.getpid()
+        self._pid = pid
         self._ended = False
 
     def __enter__(self) -> Admission:
@@ -292,8 +442,9 @@ class FileFence:
         Fenced: a newer holder, whose mode doesn't go together with this one, was seen.
         """
         token, kind = _checked(lock, token, mode)
+        pid = os.getpid()  # first, because a signal handler may fork once the file is locked
         with failures_about(lock, token):
-            return Admission(green.aside(lambda: self._native.admit(lock, token, kind)))
+            return Admission(green.aside(lambda: self._native.admit(lock, token, kind)), pid)
 
     def replace(self, lock: str, token: int, data: bytes | bytearray | memoryview,
                 mode: Mode = "exclusive") -> None:

@@ -60,17 +60,18 @@ def waking(loop: object, listen: Listen, pending: _holdfast.Pending[Any],
     finally:
         waiters.remove(pending, key)
         if not waiters.wakers and _by_loop.get(loop) is waiters:
-            del _by_loop[loop]
-            waiters.stop()
+            if _by_loop.pop(loop, None) is not None:  # None: a signal handler has just forked
+                waiters.stop()
 
 
 def _drop_inherited() -> None:
-    for waiters in _by_loop.values():
-        if waiters.wake_in_child:
+    # A signal handler may fork again here. Its child then runs this function inside this loop.
+    for loop in list(_by_loop):
+        waiters = _by_loop.pop(loop, None)
+        if waiters is not None and waiters.wake_in_child:
             waiters.stop()
             for wake in waiters.wakers.values():
                 wake()
-    _by_loop.clear()
 
 
 os.register_at_fork(after_in_child=_drop_inherited)

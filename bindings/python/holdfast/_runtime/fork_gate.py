@@ -17,6 +17,7 @@ import time
 from collections.abc import Iterator
 
 from holdfast._runtime import green
+from holdfast._runtime.errors import Forked, failures_about
 
 # The wait needs a limit, because a handler may be waiting for the thread that forks.
 _MAX_WAIT_S = 2.0
@@ -60,4 +61,6 @@ def _wait_for_handlers() -> None:
         if time.monotonic() >= deadline:
             _handling.difference_update(others)  # or a blocked handler would delay every fork
             return
-        green.pause_thread()
+        # Forked: a signal handler forked during the pause, and has returned in its child.
+        with contextlib.suppress(Forked), failures_about():
+            green.pause_thread()
