@@ -1,23 +1,29 @@
 """The leaders of docs/election.md and of the clients' READMEs, run as they are printed."""
 
 import functools
-import os
+import re
 import signal
 import socket
 import subprocess
+import time
 
 import pytest
 
 import installed
 import pages
-from cell import wait_for
+from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
+from http_api import apis
+from leaders import python_command
 
 cell = cell_fixture(nodes=1)
 NAME = "jobs/scheduler"
 EXIT_WITHIN_S = 7  # less than the 10 s after which a lease would expire
-KINDS = {"go": "go", "node": "js", "java": "java"}
-SERVICES = {"go": "scheduler.go", "node": "scheduler.mjs", "java": "Scheduler.java"}
+OUTAGE_S = 17  # longer than the TTL plus a request timeout
+KINDS = {"go": "go", "node": "js", "java": "java", "python": "python", "asyncio": "python",
+         "cpp": "cpp"}
+SERVICES = {"python": "scheduler.py", "asyncio": "aio_scheduler.py", "go": "scheduler.go",
+            "node": "scheduler.mjs", "java": "Scheduler.java", "cpp": "scheduler.cc"}
 # A README shows only part of a program. These files supply the rest.
 TEMPLATES = {"go": "readme_leader.go", "node": "readme_leader.mjs", "java": "ReadmeLeader.java"}
 
@@ -25,12 +31,18 @@ TEMPLATES = {"go": "readme_leader.go", "node": "readme_leader.mjs", "java": "Rea
 def program_of(language, page):
     """Returns a file name and its source."""
     if page == "guide":
-        (source,) = pages.blocks_of("docs/election.md", KINDS[language])
+        source = pages.blocks_of("docs/election.md", KINDS[language])[language == "asyncio"]
+        if language == "cpp":
+            source = in_template("guide_leader.cc", source)
         return SERVICES[language], source
     blocks = pages.blocks_of(f"bindings/{language}/README.md", KINDS[language])
-    (example,) = (block for block in blocks if ".campaign(" in block.lower())
-    template = (installed.DRIVERS / f"{TEMPLATES[language]}.in").read_text(encoding="utf-8")
-    return TEMPLATES[language], template.replace("@EXAMPLE@", example)
+    (example,) = (block for block in blocks if re.search(r"\b(lead|campaign)\(", block))
+    return TEMPLATES[language], in_template(TEMPLATES[language], example)
+
+
+def in_template(file, example):
+    template = (installed.DRIVERS / f"{file}.in").read_text(encoding="utf-8")
+    return template.replace("@EXAMPLE@", example)
 
 
 @pytest.fixture(scope="module", name="build")
@@ -40,6 +52,13 @@ def fixture_build(commands, tmp_path_factory):
         file, source = program_of(language, page)
         path = tmp_path_factory.mktemp(page) / file
         path.write_text(source, encoding="utf-8")
+        if path.suffix == ".py":
+            return [*python_command(), path]
+        if language == "cpp":
+            installed.run("sh", "-c", f"g++ -std=c++20 -Wall -Wextra -Werror {file} "
+                          "$(pkg-config --cflags --libs holdfast)", cwd=path.parent,
+                          **pages.environment())
+            return [path.with_name("a.out")]
         return installed.beside(commands(language)[0], path)
     return build
 
@@ -51,12 +70,12 @@ def fixture_log(tmp_path):
 
 
 @pytest.fixture(name="candidate")
-def fixture_candidate(build, language, cell, stack, log):
-    def candidate(page):
+def fixture_candidate(build, stack, log):
+    def candidate(cell, language, page):
         with log.open("ab") as output:
             process = stack.enter_context(subprocess.Popen(
                 build(language, page), stdout=output,
-                env={**os.environ, "HOLDFAST_ENDPOINTS": cell.endpoints}))
+                env=pages.environment(HOLDFAST_ENDPOINTS=cell.endpoints)))
         stack.callback(process.kill)
         return process
     return candidate
@@ -77,24 +96,77 @@ def terminate(process, language):
     assert process.wait(EXIT_WITHIN_S) == (128 + signal.SIGTERM if language == "java" else 0)
 
 
-def test_the_service_leads_again_after_a_loss(candidate, language, cell, api, log):
-    service = candidate("guide")
-    term = term_of(*wait_lines(log, 1))
-    lock = api.get("lock", name=NAME).ok()
-    assert (lock["kind"], lock["value"]) == ("election", socket.gethostname())
-    cell.change("release-force", NAME, "--token", term, "--reason", "a test")
-    _, stopped, leading = wait_lines(log, 3)
-    assert stopped == "stopped leading" and term_of(leading) > term
-    terminate(service, language)
+def test_the_services_of_the_guide_share_one_election(candidate, stack, log, measured):
+    cell = stack.enter_context(Cell(nodes=3))
+    api, running = apis(cell)[0], {}
+
+    def start(language):
+        process = candidate(cell, language, "guide")
+        running[process.pid] = process, language
+
+    def terms_worked():
+        return [int(term) for term in re.findall(r"working in term (\d+)\n", log.read_text())]
+
+    def wait_leader(after):
+        """Returns the term and the pid of a later leader, once it works and all others wait."""
+        term = wait_for(lambda: max([after, *terms_worked()]) > after and max(terms_worked()),
+                        f"work after term {after}", 90)
+        wait_for(lambda: waiters() == len(running) - 1, "all standbys wait", 90)
+        lock = api.get("lock", name=NAME).ok()
+        (holder,) = lock["holders"]
+        assert (int(holder["token"]), lock["value"]) == (term, socket.gethostname())
+        return term, holder["owner"]["pid"]
+
+    def waiters():
+        return api.get("lock", name=NAME).ok()["waiterCount"]
+
+    for language in SERVICES:
+        start(language)
+    term, pid = wait_leader(0)
+
+    # A deployment replaces each leader in turn. The old one must have resigned when it exits.
+    takeovers = {}
+    for _ in SERVICES:
+        process, language = running.pop(pid)
+        began = time.monotonic()
+        terminate(process, language)
+        assert int(api.get("lock", name=NAME).ok()["holders"][0]["token"]) > term
+        takeovers[language] = round(time.monotonic() - began, 2)
+        start(language)
+        term, pid = wait_leader(term)
+    assert takeovers.keys() == SERVICES.keys()
+    measured(f"seconds from SIGTERM until the leader has exited and has a successor: {takeovers}")
+
+    process, language = running.pop(pid)
+    process.kill()
+    start(language)
+    term, pid = wait_leader(term)
+
+    for i in cell.nodes:
+        cell.kill(i)
+    time.sleep(OUTAGE_S)
+    cell.start()
+    term, pid = wait_leader(term)
+    assert terms_worked() == sorted(terms_worked())
+
+    for _ in SERVICES:  # each one loses a term, and campaigns again
+        cell.change("release-force", NAME, "--token", term, "--reason", "a test")
+        term, pid = wait_leader(term)
+
+    leader = running.pop(pid)
+    while running:
+        terminate(*running.popitem()[1])
+        assert waiters() == len(running)
+    terminate(*leader)
 
 
-@pytest.mark.parametrize("page", ["guide", "readme"])
-def test_a_leader_stops_its_work_then_resigns_then_exits(candidate, language, page, api, log):
-    leader = candidate(page)
+def test_a_readmes_leader_stops_its_work_then_resigns_then_exits(candidate, cell, language, api,
+                                                                 log):
+    leader = candidate(cell, language, "readme")
     term = term_of(*wait_lines(log, 1))
-    withdrawn = candidate(page)
+    withdrawn = candidate(cell, language, "readme")
     api.wait_waiters(NAME)
-    standby = candidate(page)
+    standby = candidate(cell, language, "readme")
     api.wait_waiters(NAME, 2)
 
     # These reads don't wait: a candidate must have left the election by the time it exits.

@@ -31,13 +31,16 @@ declare const process: any;
 interface Number { unref(): void } // the timers of the DOM's types are numbers
 """
 TYPED_USE = """
-import { connect, Client, Grant, HoldfastError, Session } from "./index";
+import { connect, lead, Client, Grant, HoldfastError, Session } from "./index";
 import { Client as ClientClass } from "./src/client.js";
 import { Session as SessionClass } from "./src/session.js";
 
 export const implemented: [Client, Omit<Session, never>] = [{} as ClientClass, {} as SessionClass];
 export const token: Promise<bigint> = connect().withLock("a", { ttlMs: 1 }, async (g) => g.token);
 export const code: string = new HoldfastError({ code: "a", message: "b" }).code;
+export const led: Promise<void> = lead(connect(), "a", "b", (g, stop) => g.held || stop.aborted);
+// @ts-expect-error: lead has no timeout
+lead(connect(), "a", "b", { timeoutMs: 1 }, () => {});
 // @ts-expect-error: a try may give null
 export const grant: Promise<Grant> = connect().tryLock("a");
 """

@@ -142,3 +142,41 @@ def test_an_observer_rejects_a_response_with_an_older_term(run, api, stack):
     run("""const observer = connect(process.env.GATEWAY).observe("older");
         assert.equal((await observer.next()).value.value, "first");
         assert.equal((await observer.next()).value.value, "next");""", GATEWAY=gateway.address)
+
+
+def test_lead_keeps_the_process_alive_only_until_it_settles(run):
+    run("""const { lead } = require("holdfast"), { once } = require("node:events");
+        const stop = new AbortController();
+        await lead(connect(CELL), "lead/alive", "", { signal: stop.signal }, (grant, signal) => {
+          setTimeout(() => stop.abort(), 3000).unref();
+          return once(signal, "abort");
+        });""")
+
+
+def test_lead_retains_no_term_through_a_long_lived_signal(run):
+    run("""require("node:v8").setFlagsFromString("--expose-gc");
+        const { lead } = require("holdfast"), client = connect(CELL), terms = [];
+        const { signal } = new AbortController();
+        for (let n = 0; n < 20; n++) {
+          await lead(client, "lead/many", "", { signal }, (_, own) => terms.push(new WeakRef(own)));
+        }
+        require("node:vm").runInNewContext("gc")();
+        assert(terms.length === 20 && terms.filter((term) => term.deref()).length < 10);
+        assert(require("node:events").getEventListeners(signal, "abort").length <= 1);""")
+
+
+def test_lead_takes_a_wrapped_client_and_reports_any_thrown_value(run):
+    run("""const { lead } = require("holdfast"), client = connect(CELL);
+        const wrapper = { campaign: (...given) => client.campaign(...given) };
+        await assert.rejects(lead(wrapper, "lead/wrapped", "", () => { throw undefined; }),
+                             (thrown) => thrown === undefined);
+        assert.equal(await client.leader("lead/wrapped"), null);""")
+
+
+def test_lead_checks_its_arguments_and_its_signal_without_a_cell(run):
+    run("""const { lead } = require("holdfast"), work = assert.fail, signal = AbortSignal.abort();
+        for (const rest of [[], [{}], [signal, work], [work, { signal }], [{ timeoutMs: 1 }, work],
+                            [{ shared: true }, work], [{ ttlMs: 1 }, work]]) {
+          await assert.rejects(lead(connect(), "a", "", ...rest), { code: "invalidArgument" });
+        }
+        await lead(connect(), "a", "", { signal }, work);""")

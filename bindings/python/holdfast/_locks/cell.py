@@ -107,7 +107,7 @@ class Cell(Connection):
         self._sessions: weakref.WeakSet[Session] = weakref.WeakSet()
         self._is_for_workers = is_fork_server()
         super().__init__()
-        self._closed = False
+        self._closed = self._is_closing = False
         close_at_exit(self)
 
     def _check_process(self) -> None:

@@ -18,7 +18,7 @@ class Connection(KeyCalls):
     """Keys, watches and the history."""
 
     _events: Events
-    _is_closing = False  # true from the start of close(), before any call fails because of it
+    _is_closing: bool  # true from the start of close(), before any call fails because of it
 
     @blocking
     def watch(self, prefix: str = "", from_revision: int | None = None) -> Steps[Watch]:

@@ -1,0 +1,83 @@
+import holdfast.Client;
+import holdfast.Grant;
+import holdfast.HoldfastException;
+import holdfast.LockOptions;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Scanner;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.LinkedBlockingQueue;
+
+/** One call of lead(). leaders.py describes the commands and the events. */
+final class Leading {
+  private static final BlockingQueue<String> COMMANDS = new LinkedBlockingQueue<>();
+
+  private static void work(Grant grant) throws Exception {
+    System.out.println("working " + grant.token());
+    switch (nextCommand(grant)) {
+      case "fail" -> throw new IOException("planted failure");
+      case "panic" -> throw new AssertionError("planted panic");
+      case "cancel" -> throw new IllegalStateException(new InterruptedException());
+      case "resign" -> grant.close();
+      default -> { }
+    }
+  }
+
+  private static String nextCommand(Grant grant) {
+    boolean wasTold = false;
+    while (true) {
+      try {
+        String command = COMMANDS.take();
+        if (!command.equals("block")) {
+          return command;
+        }
+        grant.lost().thenRun(() -> new CompletableFuture<Void>().join());
+        System.out.println("blocking");
+      } catch (InterruptedException told) {
+        if (!wasTold) {
+          System.out.println("told");
+        }
+        wasTold = true;
+      }
+    }
+  }
+
+  private static String outcome(Client client, String[] args) {
+    var options = LockOptions.defaults().withTtl(Duration.ofSeconds(Long.parseLong(args[2])));
+    try {
+      client.lead(args[0], args[1], options, Leading::work);
+      return "returned";
+    } catch (InterruptedException shutdown) {
+      return "cancelled";
+    } catch (HoldfastException error) {
+      return error.code;
+    } catch (ExecutionException failed) {
+      Throwable cause = failed.getCause();
+      return cause instanceof Error ? "panicked" : "failed " + cause.getMessage();
+    }
+  }
+
+  /** Takes the election's name, the value, and the TTL in seconds. */
+  public static void main(String[] args) {
+    var client = Client.connect();
+    var caller = new Thread(() -> System.out.println(outcome(client, args)));
+    Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+      caller.interrupt();
+      System.err.println("got SIGTERM");
+      new CompletableFuture<Void>().join();
+    }));
+    System.out.println("ready");
+    caller.start();
+    for (var lines = new Scanner(System.in); lines.hasNextLine(); ) {
+      String line = lines.nextLine();
+      if (line.equals("close")) {
+        client.close();
+      } else {
+        COMMANDS.add(line);
+      }
+    }
+    Runtime.getRuntime().halt(0);
+  }
+}

@@ -1,0 +1,85 @@
+// One call of Lead. leaders.py describes the commands and the events.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"holdfast"
+)
+
+var commands = make(chan string, 16)
+
+func work(ctx context.Context, g *holdfast.Grant) error {
+	fmt.Println("working", g.Token())
+	var command string
+	select {
+	case command = <-commands:
+	case <-ctx.Done():
+		fmt.Println("told")
+		command = <-commands
+	}
+	switch command {
+	case "fail":
+		return errors.New("planted failure")
+	case "panic":
+		panic("planted panic")
+	case "cancel":
+		return fmt.Errorf("wrapped: %w", context.Canceled)
+	case "resign":
+		return g.Release()
+	}
+	return nil
+}
+
+func outcome(ctx context.Context, c *holdfast.Client, ttl time.Duration) (result string) {
+	defer func() {
+		if recover() == "planted panic" {
+			result = "panicked"
+		}
+	}()
+	err := c.Lead(ctx, os.Args[1], os.Args[2], work, holdfast.WithTTL(ttl))
+	var refusal *holdfast.Error
+	switch {
+	case err == nil:
+		return "returned"
+	case errors.Is(err, holdfast.ErrClosed):
+		return "closed"
+	case errors.As(err, &refusal):
+		return refusal.Code
+	}
+	return "failed " + err.Error()
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	ttl, err := time.ParseDuration(os.Args[3] + "s")
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := holdfast.Connect(holdfast.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	go func() {
+		<-ctx.Done()
+		log.Print("got SIGTERM")
+	}()
+	fmt.Println("ready")
+	go func() { fmt.Println(outcome(ctx, c, ttl)) }()
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		if lines.Text() == "close" {
+			c.Close()
+		} else {
+			commands <- lines.Text()
+		}
+	}
+}

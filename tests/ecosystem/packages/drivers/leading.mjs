@@ -1,0 +1,32 @@
+// One call of lead(). leaders.py describes the commands and the events.
+import { EventEmitter, once } from "node:events";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { HoldfastError, connect, lead } from "holdfast";
+
+const [name, value, ttl] = process.argv.slice(2);
+const client = connect();
+const commands = new EventEmitter();
+const stop = new AbortController();
+
+async function work(grant, signal) {
+  console.log(`working ${grant.token}`);
+  signal.onabort = () => console.log("told");
+  const [command] = await once(commands, "command");
+  signal.onabort = null;
+  if (command === "fail") throw new Error("planted failure");
+  if (command === "cancel") await sleep(0, null, { signal: AbortSignal.abort() });
+  if (command === "resign") await grant.release();
+}
+
+process.on("SIGTERM", () => {
+  stop.abort();
+  console.error("got SIGTERM");
+});
+createInterface({ input: process.stdin })
+  .on("line", (line) => (line === "close" ? client.close() : commands.emit("command", line)))
+  .on("close", () => process.exit());
+console.log("ready");
+lead(client, name, value, { ttlMs: ttl * 1000, signal: stop.signal }, work).then(
+  () => console.log("returned"),
+  (error) => console.log(error instanceof HoldfastError ? error.code : `failed ${error.message}`));
