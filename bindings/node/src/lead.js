@@ -14,7 +14,7 @@ const KEEP_ALIVE_MS = 3600000;
 /**
  * @typedef {import("../index").Grant} Grant
  * @typedef {(grant: Grant, signal: AbortSignal) => unknown} Work
- * @typedef {(what: string, error: unknown) => void} Warn
+ * @typedef {(what: string, error: unknown) => unknown} Warn
  */
 
 /**
