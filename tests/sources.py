@@ -23,7 +23,7 @@ TESTS = {
     "bindings/java/": "ecosystem/packages",
     "bindings/node/": "ecosystem/packages",
     "bindings/python/": "system/python",
-    "bindings/python/holdfast/_aio/": "system/python/aio*",
+    "bindings/python/holdfast/_aio/": "system/python/aio* system/python/cell_lead_test.py",
     "bindings/python/holdfast/patroni.py": "ecosystem/python/patroni_test.py",
     "bindings/python/holdfast/tooz.py": "ecosystem/python/tooz_test.py",
     "daemon/": "system/daemon",

@@ -46,6 +46,7 @@ async def _run_while_held(grant: holdfast.Grant, work: Work) -> BaseException | 
     """Returns what the work raised. A timeout cancels it, and then withdraws that cancellation."""
     loop = asyncio.get_running_loop()
     timeout = asyncio.timeout(None)
+    timer: asyncio.TimerHandle
 
     def check_held() -> None:
         nonlocal timer
