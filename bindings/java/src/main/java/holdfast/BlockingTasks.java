@@ -12,25 +12,27 @@ final class BlockingTasks implements Executor {
   private static final long RETRY_MS = 100;
 
   private final ThreadPoolExecutor reserve;
-  private boolean isAtLimit; // guarded by this
+  private boolean isAtLimit; // only the loop uses it
 
   BlockingTasks(ThreadPoolExecutor reserve) {
     this.reserve = reserve;
   }
 
   @Override
-  public synchronized void execute(Runnable task) {
-    if (isAtLimit) {
+  public void execute(Runnable task) {
+    if (!Loop.isMainThread()) {
+      Loop.MAIN.execute(() -> execute(task)); // callers must not take the locks inside the pools
+    } else if (isAtLimit) {
       reserve.execute(task);
     } else if (!Threads.tryRun(task)) {
       isAtLimit = true;
       reserve.execute(task);
-      Loop.MAIN.execute(() -> Loop.after(RETRY_MS, this::retry));
+      Loop.after(RETRY_MS, this::retry);
     }
   }
 
   /** The task on the reserve thread may be waiting for one that is queued behind it. */
-  private synchronized void retry() {
+  private void retry() {
     isAtLimit = false;
     Runnable task;
     while (!isAtLimit && (task = reserve.getQueue().poll()) != null) {

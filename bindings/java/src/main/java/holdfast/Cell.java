@@ -19,7 +19,7 @@ final class Cell {
         HoldfastException.class, Json.class, Leader.class, LeaderLoop.class, LeaderObserver.class,
         LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class, LockLostException.class,
         LockedWork.class, Pace.class, Race.class, Reads.class, Renewal.class, Request.class,
-        Session.class, Survey.class, ThisProcess.class, Transport.class, Try.class)
+        Scheduler.class, Session.class, Survey.class, ThisProcess.class, Transport.class, Try.class)
         .forEach(Class::getNestMembers);
   }
 

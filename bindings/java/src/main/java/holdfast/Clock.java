@@ -3,28 +3,45 @@ package holdfast;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
+import java.util.concurrent.atomic.AtomicReference;
 
 /** A monotonic clock that goes on while the machine sleeps, as the cell's leases do. */
 final class Clock {
   private static final long NOISE_MS = 20;
   private static final long ORIGIN = System.nanoTime();
   private static final double BOOT_MS = uptimeMs() - awakeMs();
-  private static long wallOffsetMs = System.currentTimeMillis() - awakeMs();
-  private static long sleptMs;
+  private static final AtomicReference<Offsets> OFFSETS =
+      new AtomicReference<>(new Offsets(System.currentTimeMillis() - awakeMs(), 0));
+
+  /** How far the wall clock and this clock are ahead of awakeMs(). */
+  private record Offsets(long wallMs, long sleptMs) {}
 
   private Clock() {}
 
-  static synchronized long nowMs() {
-    long offsetMs = System.currentTimeMillis() - awakeMs();
-    long jumpMs = offsetMs - wallOffsetMs;
+  static long nowMs() {
+    while (true) {
+      Offsets known = OFFSETS.get();
+      // With a single reading, preemption would look like a jump. Opening the uptime's file takes a
+      // lock in the JDK, so it must remain rare.
+      long beforeMs = awakeMs();
+      long byWallMs = System.currentTimeMillis() - known.wallMs;
+      long afterMs = awakeMs();
+      if (byWallMs >= beforeMs - NOISE_MS && byWallMs <= afterMs + NOISE_MS) {
+        return afterMs + known.sleptMs;
+      }
+      Offsets next = afterJump(known, byWallMs - afterMs);
+      if (OFFSETS.compareAndSet(known, next)) {
+        return awakeMs() + next.sleptMs;
+      }
+    }
+  }
+
+  private static Offsets afterJump(Offsets known, long jumpMs) {
     // The wall clock has jumped: the machine slept, or somebody set it. The uptime tells which.
     // Without one, a jump forward counts as sleep.
-    if (Math.abs(jumpMs) > NOISE_MS) {
-      wallOffsetMs = offsetMs;
-      double measuredMs = uptimeMs() - awakeMs() - BOOT_MS;
-      sleptMs = Math.max(sleptMs, Double.isNaN(measuredMs) ? sleptMs + jumpMs : (long) measuredMs);
-    }
-    return awakeMs() + sleptMs;
+    double measuredMs = uptimeMs() - awakeMs() - BOOT_MS;
+    long sleptMs = Double.isNaN(measuredMs) ? known.sleptMs + jumpMs : (long) measuredMs;
+    return new Offsets(known.wallMs + jumpMs, Math.max(known.sleptMs, sleptMs));
   }
 
   static long awakeMs() {

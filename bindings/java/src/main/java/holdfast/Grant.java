@@ -86,7 +86,7 @@ public final class Grant implements AutoCloseable {
   /** Only after held() has returned false. */
   LockLostException whyNotHeld() {
     return newLoss(lease.whyEnded() instanceof LockLostException loss
-        ? loss.getCause() : new IllegalStateException("its grant has been released"));
+        ? loss.reason : new IllegalStateException("its grant has been released"));
   }
 
   /** A new exception that names this grant's lock, which the lease's own exception doesn't. */

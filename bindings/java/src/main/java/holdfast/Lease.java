@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
 /** A lease, and the time until which its holds are certain. The Renewer keeps it alive. */
@@ -24,13 +25,20 @@ final class Lease {
     }
   }
 
+  /** Replaced atomically, so that no thread can extend a lease that another has seen time out. */
+  private record Validity(long deadlineMs, long holdUntilMs, LockLostException timeout) {
+    long endMs() {
+      return Math.min(deadlineMs, holdUntilMs);
+    }
+  }
+
   final Cell cell;
   final Terms terms;
   final String id;
   final String path;
   final long beatMs;
 
-  /** The tokens of the holds that the program was given. */
+  /** The tokens of the holds that the program was given. Callers' threads only read it. */
   final Set<String> tokens = ConcurrentHashMap.newKeySet();
 
   /** Ends with the lease. That stops the renewals for good, and sends nothing. */
@@ -40,7 +48,6 @@ final class Lease {
   long sentMs;
 
   long renewAtMs;
-  long deadlineMs = Long.MIN_VALUE; // the loop writes it under this object's monitor
 
   /** The renewer's tries since the lease was last extended. */
   int misses;
@@ -51,8 +58,8 @@ final class Lease {
   volatile Throwable failure; // of the last of them that has failed
 
   private final boolean forOneHold;
-  private long holdUntilMs = Long.MAX_VALUE; // under the monitor, as is the next
-  private LockLostException timeout;
+  private final AtomicReference<Validity> validity =
+      new AtomicReference<>(new Validity(Long.MIN_VALUE, Long.MAX_VALUE, null));
 
   private Lease(Cell cell, Terms terms, Answer opened, boolean forOneHold) {
     this.cell = cell;
@@ -113,44 +120,63 @@ final class Lease {
   }
 
   /** Any thread may ask. False is final. */
-  synchronized boolean isAlive() {
+  boolean isAlive() {
     return isAliveAt(Clock.nowMs());
   }
 
-  synchronized boolean isAliveAt(long nowMs) {
-    if (whyEnded() == null && nowMs >= endMs()) {
-      timeout = new LockLostException(holdUntilMs <= deadlineMs ? HELD_TOO_LONG
+  boolean isAliveAt(long nowMs) {
+    while (true) {
+      Validity seen = validity.get();
+      if (seen.timeout != null || scope.reason() != null) {
+        return false;
+      }
+      if (nowMs < seen.endMs()) {
+        return true;
+      }
+      var timeout = new LockLostException(seen.holdUntilMs <= seen.deadlineMs ? HELD_TOO_LONG
           : new HoldfastException("unavailable", "the lease was not renewed before the deadline",
               failure));
-      Loop.MAIN.execute(() -> scope.end(whyEnded()));
+      if (validity.compareAndSet(seen, new Validity(seen.deadlineMs, seen.holdUntilMs, timeout))) {
+        Loop.MAIN.execute(() -> scope.end(timeout));
+      }
     }
-    return whyEnded() == null;
   }
 
-  synchronized long endMs() {
-    return Math.min(deadlineMs, holdUntilMs);
+  long deadlineMs() {
+    return validity.get().deadlineMs;
   }
 
-  synchronized boolean hasTimedOut() {
-    return timeout != null;
+  long endMs() {
+    return validity.get().endMs();
+  }
+
+  boolean hasTimedOut() {
+    return validity.get().timeout != null;
   }
 
   /** Null until isAlive() is false. */
-  synchronized Throwable whyEnded() {
-    return timeout != null ? timeout : scope.reason();
+  Throwable whyEnded() {
+    return hasTimedOut() ? validity.get().timeout : scope.reason();
   }
 
   /** Ends the lease after so long, unless endHold() comes first. */
-  synchronized void limitHold(long ms) {
-    holdUntilMs = Clock.nowMs() + ms;
-    cell.renewer.wakeBy(holdUntilMs);
+  void limitHold(long ms) {
+    long untilMs = Clock.nowMs() + ms;
+    holdUntil(untilMs);
+    cell.renewer.wakeBy(untilMs);
   }
 
   /** Lifts the limit, which the next hold must not inherit. False if the hold was lost before. */
-  synchronized boolean endHold() {
-    boolean isInTime = isAlive();
-    holdUntilMs = Long.MAX_VALUE;
-    return isInTime;
+  boolean endHold() {
+    if (!isAlive()) {
+      return false;
+    }
+    holdUntil(Long.MAX_VALUE);
+    return !hasTimedOut(); // another thread may have seen the limit pass meanwhile
+  }
+
+  private void holdUntil(long untilMs) {
+    validity.updateAndGet(old -> new Validity(old.deadlineMs, untilMs, old.timeout));
   }
 
   /** Sends the first request of an acquire or a release. */
@@ -204,10 +230,10 @@ final class Lease {
     }
   }
 
-  private synchronized void extend(Answer answer) {
-    if (answer.deadlineMs() > deadlineMs) {
+  private void extend(Answer answer) {
+    if (answer.deadlineMs() > deadlineMs()) {
       final long ttlMs = terms.ttlMs();
-      deadlineMs = answer.deadlineMs();
+      validity.updateAndGet(old -> new Validity(answer.deadlineMs(), old.holdUntilMs, old.timeout));
       sentMs = answer.sentMs();
       misses = 0;
       renewal = null;

@@ -4,30 +4,29 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
-import java.util.concurrent.DelayQueue;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
-import java.util.concurrent.RunnableScheduledFuture;
-import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
  * The package's threads, which all clients share. They start before the first request, and exit
  * only when no lease or request remains, because the process may reach its thread limit meanwhile.
+ *
+ * <p>While there is a lease, renewals must share no lock with callers. A released lock wakes only
+ * one waiter. If that is a virtual thread, the others wait until it gets a carrier.
  */
 final class Loop {
-  // A delay near Long.MAX_VALUE ns can overflow in the JDK's queue, and hold up tasks that are due.
-  private static final long LONGEST_DELAY_MS = TimeUnit.DAYS.toMillis(100 * 365);
-  private static final DelayQueue<RunnableScheduledFuture<?>> URGENT = new DelayQueue<>();
   private static final List<ThreadPoolExecutor> POOLS = new ArrayList<>();
-  private static final ScheduledThreadPoolExecutor TIMERS = timers();
+  private static final Scheduler SCHEDULER = new Scheduler(kept(1, "holdfast"));
 
   /** The one thread that owns all state. Nothing blocks on it, and no user's code runs on it. */
-  static final Executor MAIN = Loop::enqueue;
+  static final Executor MAIN = task -> after(0, task);
 
   /** For completing users' futures, and for calling their executors. */
   static final Executor CALLBACKS = new BlockingTasks(kept(1, "holdfast-callbacks"));
@@ -44,28 +43,39 @@ final class Loop {
   /** The same for renewals, which must not queue behind the handshakes of other requests. */
   static final Workers RENEWALS = new Workers(kept(2, "holdfast-renew"));
 
-  private static boolean keepsThreads; // guarded by the class's monitor
+  // Guards changes of keepsThreads. Nobody begins to wait for it while that is true.
+  private static final Lock LIFECYCLE = new ReentrantLock();
+  // The calls of start() that may have checked keepsThreads, but not yet queued their work.
+  private static final AtomicInteger STARTING_CALLS = new AtomicInteger();
+  private static volatile boolean keepsThreads;
 
   private Loop() {}
 
   static Future<?> after(long ms, Runnable task) {
-    return TIMERS.schedule(task, Math.min(ms, LONGEST_DELAY_MS), TimeUnit.MILLISECONDS);
+    return SCHEDULER.after(ms, task);
   }
 
   /** Once due, the task overtakes all others: renewals must not queue behind a burst of calls. */
   static Future<?> urgentlyAfter(long ms, Runnable task) {
-    var future = (RunnableScheduledFuture<?>) after(ms, task);
-    URGENT.add(future);
-    return future;
+    return SCHEDULER.urgentlyAfter(ms, task);
+  }
+
+  static boolean isMainThread() {
+    return SCHEDULER.isCurrentThread();
   }
 
   /** Begins the work on the main thread, or fails if the threads can't be started. */
-  static synchronized <T> CompletableFuture<T> start(Supplier<CompletableFuture<T>> work) {
-    if (!keepThreads()) {
-      return CompletableFuture.failedFuture(new HoldfastException("unavailable",
-          "the client can't start its threads: raise the process's thread or memory limit", null));
+  static <T> CompletableFuture<T> start(Supplier<CompletableFuture<T>> work) {
+    STARTING_CALLS.incrementAndGet();
+    try {
+      if (keepThreads()) {
+        return CompletableFuture.supplyAsync(work, MAIN).thenCompose(Function.identity());
+      }
+    } finally {
+      STARTING_CALLS.decrementAndGet();
     }
-    return CompletableFuture.supplyAsync(work, MAIN).thenCompose(Function.identity());
+    return CompletableFuture.failedFuture(new HoldfastException("unavailable",
+        "the client can't start its threads: raise the process's thread or memory limit", null));
   }
 
   /** Closes a client. If the threads aren't running, it has no lease whose release to wait for. */
@@ -100,64 +110,64 @@ final class Loop {
     return error instanceof CompletionException ? error.getCause() : error;
   }
 
-  private static ScheduledThreadPoolExecutor timers() {
-    var timers = new ScheduledThreadPoolExecutor(1, Threads.daemons("holdfast")) {
-      @Override
-      protected void beforeExecute(Thread thread, Runnable next) {
-        var due = new ArrayList<Runnable>();
-        URGENT.drainTo(due);
-        due.forEach(Runnable::run); // a future runs only once, so its own turn does nothing
-      }
-    };
-    timers.setRemoveOnCancelPolicy(true);
-    timers.setKeepAliveTime(Threads.IDLE_MS, TimeUnit.MILLISECONDS);
-    timers.allowCoreThreadTimeOut(true);
-    POOLS.add(timers);
-    return timers;
-  }
-
   private static ThreadPoolExecutor kept(int threads, String name) {
     ThreadPoolExecutor pool = Threads.fixed(threads, name);
     POOLS.add(pool);
     return pool;
   }
 
-  private static synchronized void enqueue(Runnable task) {
+  /** Starts any missing threads, and keeps all until the loop is idle. False if one can't start. */
+  private static boolean keepThreads() {
+    if (keepsThreads) {
+      return true;
+    }
+    LIFECYCLE.lock();
     try {
-      TIMERS.execute(task);
-    } catch (OutOfMemoryError error) {
-      if (keepsThreads) {
-        throw error; // the heap is full
+      if (!keepsThreads) {
+        allowThreadsToExit(false);
+        POOLS.forEach(ThreadPoolExecutor::prestartAllCoreThreads);
+        after(Threads.IDLE_MS, Loop::checkForIdleness);
+        keepsThreads = true;
       }
-      // No lease or request depends on the task. It stays queued until the thread can start.
+      return true;
+    } catch (OutOfMemoryError noThread) {
+      allowThreadsToExit(true);
+      return false;
+    } finally {
+      LIFECYCLE.unlock();
     }
   }
 
-  /** Starts any missing threads, and keeps all until the loop is idle. False if one can't start. */
-  private static synchronized boolean keepThreads() {
-    if (!keepsThreads) {
-      try {
-        setKeepsThreads(true);
-        POOLS.forEach(ThreadPoolExecutor::prestartAllCoreThreads);
-        after(Threads.IDLE_MS, Loop::releaseThreadsIfIdle);
-      } catch (OutOfMemoryError noThread) {
-        setKeepsThreads(false);
-      }
+  private static void checkForIdleness() {
+    if (!releaseThreadsIfIdle()) {
+      after(Threads.IDLE_MS, Loop::checkForIdleness);
     }
-    return keepsThreads;
+  }
+
+  private static boolean releaseThreadsIfIdle() {
+    if (!isIdle() || !LIFECYCLE.tryLock()) {
+      return false;
+    }
+    try {
+      // Either a concurrent start() sees this write, or the second check sees that call.
+      keepsThreads = false;
+      if (!isIdle()) {
+        keepsThreads = true;
+        return false;
+      }
+      allowThreadsToExit(true);
+      return true;
+    } finally {
+      LIFECYCLE.unlock();
+    }
   }
 
   /** While there is a lease or a request, a timer is always pending. */
-  private static synchronized void releaseThreadsIfIdle() {
-    if (TIMERS.getQueue().isEmpty()) {
-      setKeepsThreads(false);
-    } else {
-      after(Threads.IDLE_MS, Loop::releaseThreadsIfIdle);
-    }
+  private static boolean isIdle() {
+    return STARTING_CALLS.get() == 0 && !SCHEDULER.hasPendingTasks();
   }
 
-  private static void setKeepsThreads(boolean keeps) {
-    keepsThreads = keeps;
-    POOLS.forEach(pool -> pool.allowCoreThreadTimeOut(!keeps));
+  private static void allowThreadsToExit(boolean allows) {
+    POOLS.forEach(pool -> pool.allowCoreThreadTimeOut(allows));
   }
 }

@@ -38,7 +38,7 @@ final class Renewal {
     attempt = connections.send(target, isBatch
         ? new Request("POST", "/v1/renew", Map.of("sessions", ids), 0)
         : new Request("POST", leases.get(0).path + "/renew", Map.of(), 0));
-    boolean hurries = leases.get(0).deadlineMs < attempt.sentMs + HURRY_WITHIN_BEATS * beatMs;
+    boolean hurries = leases.get(0).deadlineMs() < attempt.sentMs + HURRY_WITHIN_BEATS * beatMs;
     untilMs = attempt.sentMs + (misses > 0 ? Pace.jitter(hurries ? beatMs / 2 : beatMs) : beatMs);
   }
 

@@ -154,7 +154,7 @@ final class Renewer {
       }
     }
     // Each try moves a lease back, so that slow or refused leases don't keep the others waiting.
-    due.sort(Comparator.comparingLong(lease -> -lease.deadlineMs - lease.misses * lease.beatMs));
+    due.sort(Comparator.comparingLong(lease -> -lease.deadlineMs() - lease.misses * lease.beatMs));
     if (isLate) {
       log.overdue(router.lastFailure);
     }
