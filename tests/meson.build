@@ -56,6 +56,8 @@ endforeach
 
 # Except for these, a test is also in the suite of each folder on its path.
 suite_instead = {
+  'tests/ecosystem/packages/java_virtual_threads_test.py': 'long',
+  'tests/ecosystem/packages/newest_runtimes_test.py': 'long',
   'tests/model/leases_test.py': 'long',
   'tests/sim/compilers_test.py': 'long',
   'tests/sim/seeds.cc, fresh ones': 'long',

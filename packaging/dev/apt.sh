@@ -117,4 +117,23 @@ unpack() {
   done
 }
 
+# unpack_unstable DIR PACKAGE: extracts a package of Debian unstable with all its dependencies. It
+# uses the mirror and the download settings of this machine's apt.
+unpack_unstable() {
+  local dir=$1 package=$2 source link
+  say "unpacking $package of Debian unstable into $dir"
+  update_lists
+  # shellcheck disable=SC2016  # apt-get expands the field
+  source="$(apt-get indextargets --format 'deb $(REPO_URI) sid main' 'Label: Debian' | sed -n 1p)"
+  [[ -n $source ]] || die "$package needs a Debian mirror among apt's sources"
+  rm -rf "$dir"
+  mkdir -p "$dir"
+  apt-config dump | sed -nE '/^Acquire::(Check-|http)/Ip' >"$dir.conf"
+  logged "$dir.log" mmdebstrap --variant=extract --aptopt="$dir.conf" --include="$package" \
+    sid "$dir" "$source" || die "mmdebstrap failed; its output is in $dir.log"
+  while IFS= read -rd '' link; do
+    ln -sfn "$dir$(readlink "$link")" "$link"
+  done < <(find "$dir/usr" -lname '/etc/*' -print0)
+}
+
 download() { env -C "$tools" apt-get -q download "$1" >/dev/null; }

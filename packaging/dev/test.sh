@@ -31,6 +31,31 @@ prepare_kubernetes() {
   cmd_image >/dev/null
 }
 
+# The newest Go, Node and JDK of conda-forge. An environment that is a week old is replaced.
+prepare_newest_runtimes() {
+  [[ -n ${HOLDFAST_LONG-} ]] && has_conda_program || return 0
+  local dir
+  dir="$(environment_dir newest-runtimes)"
+  [[ ! -e $dir/complete ]] || find "$dir/complete" -mtime +6 -delete
+  create_environment "$dir" go-nocgo nodejs openjdk
+  mkdir -p "$tools"
+  ln -sfn "$dir" "$tools/newest-runtimes"
+}
+
+# conda-forge has no JDK 26. Debian unstable's needs a newer glibc than this system may have.
+prepare_jdk26() {
+  [[ -n ${HOLDFAST_LONG-} && $EUID -eq 0 && ! -e $tools/jdk26 ]] && uses_apt || return 0
+  local tree=$tools/unstable jdk loader
+  install_packages unstable
+  unpack_unstable "$tree" openjdk-26-jre-headless
+  jdk=$tree/usr/lib/jvm/java-26-openjdk-$(dpkg --print-architecture)
+  loader="$(find "$tree/usr/lib" -type f -name 'ld-linux*')"
+  # Unlike a RUNPATH, an RPATH also applies to the libraries that the JVM loads later.
+  patchelf --force-rpath --set-rpath "$jdk/lib:${loader%/*}" "$jdk/bin/java"
+  patchelf --set-interpreter "$loader" "$jdk/bin/java"
+  ln -sfn "$jdk" "$tools/jdk26"
+}
+
 # prepare NEED: a tree, a pair of suites or a test, as `tests/run.py --needs` prints them.
 prepare() {
   case ${1#tests/} in
@@ -41,6 +66,14 @@ prepare() {
     sim/compilers_test.py) install_packages fuzz ;;    # for clang
     */site_test.py) install_packages browser docs ;;
     ecosystem/browser/*) install_packages browser ;;
+    */java_virtual_threads_test.py)
+      install_packages languages
+      prepare_newest_runtimes
+      prepare_jdk26 ;;
+    */newest_runtimes_test.py)
+      install_packages languages
+      unpack haproxy nginx
+      prepare_newest_runtimes ;;
     ecosystem/packages* | */http_clients_test.py)
       install_packages languages
       command -v npm >/dev/null || install_packages npm

@@ -34,6 +34,15 @@ final class Transport {
   private static final Predicate<String> IS_CELL_ID =
       Pattern.compile("[0-9a-f]{16}").asMatchPredicate();
 
+  static {
+    // Since JDK 26, an HttpClient reads its responses on a virtual thread, which the program's own
+    // can starve. The JDK reads this property once, when the first client is built.
+    if (Runtime.version().feature() >= 26) {
+      System.getProperties()
+          .putIfAbsent("jdk.internal.httpclient.tcp.selector.useVirtualThreads", "never");
+    }
+  }
+
   /**
    * The cell is empty unless the response has a valid Holdfast-Cell header. The leader is the
    * value of Holdfast-Leader, or empty.
