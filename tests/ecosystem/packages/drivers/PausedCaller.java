@@ -34,6 +34,7 @@ final class PausedCaller {
       grant.releaseAsync().get();
       grant.releaseAsync().get(); // now this thread submits the callback
     }
+    client.lead("election", "value", OPTIONS, Grant::held);
 
     var lock = client.getLock("lock", OPTIONS);
     lock.lock();
