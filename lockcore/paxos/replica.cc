@@ -41,7 +41,7 @@ void advance_time(ReplicaState& s, base::Instant now) {
     // If a tick is long overdue, the process or the machine was paused.
     const base::Instant due = next_tick_of(s);
     const bool was_paused = due != base::kNever && now > due + s.options.heartbeat;
-    if (was_paused && s.timer.forgive_pause(now)) s.gate.forgive(s.timer.paused_until());
+    if (was_paused && s.timer.forgive_pause(now)) s.gate.exclude_pause(s.now, now);
   }
   s.now = std::max(s.now, now);
 }

@@ -35,7 +35,8 @@ class BadDay {
     if (of_clients < 16) return random_.chance(0.6) ? dead_relay() : relaying_leader_freezes();
     if (of_clients < 17) return far_failover();
     if (of_clients < 18) return late_relay();
-    if (of_clients < 19) failure_behind_balancer();
+    if (of_clients < 19) return failure_behind_balancer();
+    if (of_clients < 20) stall_on_busy_host();
   }
 
  private:
@@ -339,6 +340,24 @@ class BadDay {
     const int64_t delay_ms = between(400, 490);
     add(FaultKind::kPause, node(0), 0, paused_after_ms);
     add(FaultKind::kFar, 0, delay_ms, far_after_ms);
+  }
+
+  // The leader's ticks are late again and again. It must resign if its disk hangs, and stay if the
+  // disk only has a hiccup.
+  void stall_on_busy_host() {
+    begin(three_or_five(), 30'000);
+    o_.dead_holder = 1;
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // the long lease may be lost, and must then expire
+    const int64_t starved_ms = between(110, 160);
+    const int64_t every_ms = between(1'000, 2'500);
+    for (int64_t at = 0; at < o_.run_ms; at += every_ms) {
+      add(FaultKind::kStarve, node(0), 0, at, 0, starved_ms);
+    }
+    const int64_t stalled_ms = random_.chance(0.75) ? kForGoodMs : between(600, 2'900);
+    add(FaultKind::kStall, node(0), 0, between(0, 5'000), 0, stalled_ms);
+    for (int64_t rank = 1; rank < o_.nodes; ++rank) {
+      add(FaultKind::kSlow, node(rank), between(20, 120));
+    }
   }
 
   // The operator removes a voter or adds one, while disks hang or are slow and a node may be down.

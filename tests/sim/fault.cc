@@ -26,6 +26,7 @@ constexpr std::array kFaultKinds = std::to_array<Kind>({
     {FaultKind::kGone, "gone", "{who} is gone until clients are through (how: {how})"},
     {FaultKind::kStorm, "storm", "{who} dies and starts every {how} ms"},
     {FaultKind::kPause, "pause", "{who} stands still"},
+    {FaultKind::kStarve, "starve", "{who} gets no CPU"},
     {FaultKind::kSuspend, "suspend", "{who} sleeps, what is sent to it is lost"},
     {FaultKind::kFreeze, "freeze", "{who} is frozen with its clock"},
     {FaultKind::kRate, "rate", "{who} has a clock at {how} thousandths of its rate"},

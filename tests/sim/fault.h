@@ -23,6 +23,7 @@ enum class FaultKind : uint8_t {
   kCrashAmid,        // the same, for a moment, in the middle of exchanges of kind HOW (scene.h)
   kStorm,            // crashes and starts again and again, every HOW ms
   kPause,            // the process stands still; its sockets and its clock don't
+  kStarve,           // the same, but too briefly to excuse an outage: its host is busy
   kSuspend,          // the machine sleeps: what is sent to it is lost, its clock counts on
   kFreeze,           // a hypervisor stops it: its clock stands still as well
   kRate,             // its clock runs at HOW thousandths of its rate

@@ -259,6 +259,7 @@ void Injector::on_machine(const Fault& fault, Machine& machine, bool on) {
     case FaultKind::kStorm:
       if (on) storm(machine, world_.now() + fault.for_ms * kMs, fault.how);
       return;
+    case FaultKind::kStarve:
     case FaultKind::kPause: return on ? machine.stand_still(false) : machine.go_on();
     case FaultKind::kSuspend: return on ? machine.stand_still(true) : machine.go_on();
     case FaultKind::kFreeze:

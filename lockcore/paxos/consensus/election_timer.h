@@ -58,7 +58,6 @@ class ElectionTimer {
   void on_slow_link(base::Instant until) { slow_until_ = until; }
   // The process was paused. False: the pause is not forgiven, because the last one was too recent.
   bool forgive_pause(base::Instant now);
-  base::Instant paused_until() const { return paused_until_; }
   // A leader doesn't step down before this, even if no quorum answers.
   base::Instant patient_until() const;
 

@@ -99,8 +99,15 @@ base::Instant WriteGate::hangs_at() const {
   return std::max(stalls_at(), std::min(began_at + kLongestHiccup, slow_since_ + kLongestSlowRun));
 }
 
-void WriteGate::forgive(base::Instant until) {
-  for (Sealed& write : sealed_) write.at = std::max(write.at, until - stall_timeout_);
+// A write keeps the age that it had before the pause. A busy host pauses the process every few
+// seconds, so a hung write that started over each time would never be old enough to resign for.
+void WriteGate::exclude_pause(base::Instant since, base::Instant now) {
+  const base::Duration pause = now - since;
+  for (Sealed& write : sealed_) {
+    write.at = HF_MUTANT(pause_resets_write_age) ? now : write.at + pause;
+  }
+  written_at_ = written_at_ + pause;
+  slow_since_ = slow_since_ + pause;
 }
 
 }  // namespace holdfast::paxos

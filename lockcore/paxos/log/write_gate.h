@@ -52,7 +52,7 @@ class WriteGate {
   bool is_durable(base::WriteId id) const { return id <= durable_; }
   bool idle() const { return sealed_.empty(); }  // nothing is with the writer
   const DurableFacts& facts() const { return durable_facts_; }
-  // When the oldest write that is still with the writer was handed over.
+  // When the oldest write that is still with the writer was handed over, plus any pauses since.
   std::optional<base::Instant> oldest() const;
   // How long the disk worked on the last completed write, without its time in the queue.
   base::Duration last_write() const { return last_write_; }
@@ -63,9 +63,9 @@ class WriteGate {
   // The disk stalls, and that is more than a hiccup.
   bool hangs(base::Instant now) const { return is_stalled(now) && now >= hangs_at(); }
   base::Instant hangs_at() const;
-  // The whole process was paused, so the writer's answer may still be unread. No write that is
-  // under way counts as stalled before `until`.
-  void forgive(base::Instant until);
+  // L4: the whole process was paused between these moments, so the writer may not have run, or its
+  // response may still be unread. That time doesn't count against the disk.
+  void exclude_pause(base::Instant since, base::Instant now);
   size_t held() const { return held_.size(); }
   base::WriteId first_held() const { return held_.empty() ? base::WriteId{} : held_.front().after; }
 

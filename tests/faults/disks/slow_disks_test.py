@@ -86,6 +86,22 @@ def test_an_idle_leader_whose_disk_hangs_makes_way():
         assert job.poll() is None
 
 
+def test_a_leader_whose_disk_hangs_resigns_although_its_host_is_busy():
+    with cell_with_disks(3, "--election", "1s") as (cell, shell, leader):
+        set_sync_ms(cell, cell.nodes, 100)
+        set_sync_ms(cell, [leader], FOR_EVER)
+        put(shell)
+
+        def has_resigned_after_a_late_tick():
+            cell.pause(leader)
+            time.sleep(0.25)
+            cell.resume(leader)
+            return cell.nodes[leader].logged(RESIGNS)
+
+        wait_for(has_resigned_after_a_late_tick, "the leader resigns", 70, interval=1.5)
+        assert put(shell).wait(70) == 0
+
+
 def test_the_state_writer_does_not_starve_on_a_host_where_each_yield_takes_long():
     """Recording these keys takes hundreds of yields if the writer never stops yielding."""
     with Cell(nodes=1, start=False) as cell:

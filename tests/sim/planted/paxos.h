@@ -88,6 +88,7 @@ constexpr std::array kOfBadDays = std::to_array<Mutant>({
     {"unreached_voters_ignored", "L4", 1600,
      "a stalled leader blocks a majority that it can't see"},
     {"resigns_for_a_hiccup", "L4", 800, "each short stall brings a new leader, and new TTLs"},
+    {"pause_resets_write_age", "L4", 1600, "on a busy host, a leader with a hung disk stays"},
     {"stalled_node_counts", "P9", 1600, "a new majority may need a node whose disk hangs"},
     {"fresh_stall_overlooked", "P9", 3200,
      "a change doesn't wait for a disk that has just stopped"},

@@ -57,6 +57,31 @@ TEST_CASE_FIXTURE(StalledLeader, "stall: the leader resigns for followers that w
   CHECK(is_replaced_within(200));
 }
 
+TEST_CASE_FIXTURE(StalledLeader, "stall: late ticks delay the resignation only by their length") {
+  bench.fsync_ms[second] = 50;
+  write();
+  for (int pauses = 0; pauses < 4; ++pauses) {
+    CHECK_FALSE(is_replaced_within(700));
+    bench.jump_ms(150);
+  }
+  CHECK_FALSE(is_replaced_within(150));
+  CHECK(is_replaced_within(500));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: a pause doesn't turn a hiccup into a hang") {
+  write();
+  bench.pass_ms(100);
+  SUBCASE("longer than a hiccup") {
+    bench.jump_ms(4'000);
+  }
+  SUBCASE("longer than a run of slow writes") {
+    bench.jump_ms(15'000);
+  }
+  CHECK_FALSE(is_replaced_within(2'500));
+  bench.disk_stalled[leader] = false;
+  CHECK(renews_for(3));
+}
+
 TEST_CASE_FIXTURE(StalledLeader, "stall: the leader stays until a majority can write without it") {
   bench.disk_stalled[second] = bench.disk_stalled[third] = true;
   write();
