@@ -133,6 +133,37 @@ struct View {
     if (!why.empty() || !replica.has_stalled_disk(id, now) || mutant_ignores_disks()) return why;
     return name(id) + " has a stalled disk: its writes don't complete";
   }
+  // The available voters of `config` whose disks are in that state.
+  std::vector<NodeId> voters_with(paxos::DiskSpace space, const Config& config) const {
+    std::vector<NodeId> found;
+    for (const Member& member : config.members) {
+      const bool votes = member.voter && why_no_vote(member.id).empty();
+      if (votes && replica.disk_space(member.id) == space) found.push_back(member.id);
+    }
+    return found;
+  }
+  // The cell grants locks only while a quorum has free space. kUnknown: that depends on a voter
+  // that has yet to report, such as one that has just joined.
+  paxos::DiskSpace space_of_quorum(const Config& config) const {
+    using enum paxos::DiskSpace;
+    const size_t needed = config.voters() / 2 + 1;
+    const size_t enough = voters_with(kEnough, config).size();
+    if (enough >= needed) return kEnough;
+    return enough + voters_with(kUnknown, config).size() >= needed ? kUnknown : kShort;
+  }
+  // A cell that already lacks space may make any change, which may be a step towards larger disks.
+  std::optional<Error> refuse_without_space(const Config& next) const {
+    using enum paxos::DiskSpace;
+    if (space_of_quorum(next) != kShort) return std::nullopt;
+    if (space_of_quorum(replica.config()) == kShort) return std::nullopt;
+    std::string full;
+    for (const NodeId id : voters_with(kShort, next)) full += (full.empty() ? "" : ", ") + name(id);
+    return refuse(ErrorCode::kConflict,
+                  fmt::format("the cell would stop granting locks: after this change its quorum "
+                              "would need a disk that is nearly full ({}); free space there, or "
+                              "remove or replace that node first",
+                              full));
+  }
   // Enough of the voters of `next` must vote now: else the change would be the cell's last.
   std::optional<Error> refuse_without_majority(const Config& next) const {
     size_t voting = 0;
@@ -144,7 +175,7 @@ struct View {
       if (!why_not.empty()) others += (others.empty() ? "" : "; ") + why_not;
     }
     const size_t needed = next.voters() / 2 + 1;
-    if (voting >= needed) return std::nullopt;
+    if (voting >= needed) return refuse_without_space(next);
     return refuse(ErrorCode::kConflict, "the cell would stop: after this change it would have " +
                                             count_of(next.voters(), "voter") + ", of which " +
                                             std::to_string(needed) + " must be available, but " +
@@ -486,6 +517,7 @@ bool Node::State::test_new_majority(Instant now, WallClock wall, Effects& fx) {
     return false;
   }
   if (replica.chosen_upto() < change.test_slot) return false;
+  if (view.space_of_quorum(change.body.config) == paxos::DiskSpace::kUnknown) return false;
   return view.has_majority_stored(change.body.config, change.test_slot) ||
          HF_MUTANT(fresh_stall_overlooked);
 }

@@ -451,6 +451,11 @@ Replica::Room Replica::room() const {
   return state_->space.room(state_->members, state_->now);
 }
 
+DiskSpace Replica::disk_space(base::NodeId member) const {
+  if (member != state_->members.self()) return state_->space.reported_by(member);
+  return state_->space.is_short() ? DiskSpace::kShort : DiskSpace::kEnough;
+}
+
 std::vector<Replica::PeerView> Replica::peers() const {
   std::vector<PeerView> views;
   for (const Peer& peer : state_->members.peers()) {
@@ -462,7 +467,7 @@ std::vector<Replica::PeerView> Replica::peers() const {
         peer.busy_at == base::kNever ? peer.replied_at : std::max(peer.replied_at, peer.busy_at);
     views.back().hears = peer.hears;
     views.back().mends = peer.mends;
-    views.back().is_short = state_->space.is_short(peer.id);
+    views.back().is_short = disk_space(peer.id) == DiskSpace::kShort;
     if (peer.connected) {
       views.back().address = peer.hello->address;
     } else {

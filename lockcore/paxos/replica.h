@@ -174,6 +174,7 @@ class Replica {
   bool all_compare() const;
   using Room = DiskRoom;
   Room room() const;  // asked on the leader
+  DiskSpace disk_space(base::NodeId member) const;
 
   struct PeerView {
     base::NodeId node;

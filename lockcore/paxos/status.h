@@ -32,6 +32,9 @@ enum class ClockVerdict : uint8_t {
   kOdd,       // a majority agree, and this clock differs from them: the node doesn't lead
 };
 
+// What one node has last reported about its disk (watch/space_watch.h).
+enum class DiskSpace : uint8_t { kUnknown, kEnough, kShort };
+
 // Whether the disks of a quorum have room for more data (watch/space_watch.h).
 struct DiskRoom {
   std::vector<base::NodeId> without;  // the nodes whose disks are nearly full; empty: there is room

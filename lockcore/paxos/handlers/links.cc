@@ -119,6 +119,8 @@ void on_clock_reply(ReplicaState& s, Peer& from, const ClockReply& message) {
   if (message.asked <= s.now) from.echoed = std::max(from.echoed, message.asked);
   from.replied_at = s.now;
   from.hears = message.hears;
+  // A late reply counts too: if a round trip exceeds the election timeout, all replies are late.
+  if (message.asked == from.echoed) s.space.on_reply(from.id, message.is_short, message.asked);
   // A node without a leader fetches from any peer that knows more. Counter-example to waiting for a
   // leader: a learner is promoted, and the only other voter is removed. The new voter crashes
   // before either change is in its state.db. It comes back as a learner, and no other node can
@@ -129,7 +131,6 @@ void on_clock_reply(ReplicaState& s, Peer& from, const ClockReply& message) {
   if (!s.clocks.on_reply(from.id, message, s.now)) return;
   from.state_health = message.record;
   s.wall_clocks.on_reply(from.id, message, s.now);
-  s.space.on_reply(from.id, message.is_short, s.now);
 }
 
 void on_tick(ReplicaState& s, Effects& fx) {

@@ -19,8 +19,14 @@ bool SpaceWatch::set_short(bool is_short, base::Instant now) {
   return is_short;
 }
 
-void SpaceWatch::on_reply(base::NodeId from, bool is_short, base::Instant now) {
-  peers_[from] = {is_short, now};
+DiskSpace SpaceWatch::reported_by(base::NodeId peer) const {
+  const auto report = peers_.find(peer);
+  if (report == peers_.end()) return DiskSpace::kUnknown;
+  return report->second.is_short ? DiskSpace::kShort : DiskSpace::kEnough;
+}
+
+void SpaceWatch::on_reply(base::NodeId from, bool is_short, base::Instant asked_at) {
+  peers_[from] = {is_short, asked_at};
 }
 
 SpaceWatch::Census SpaceWatch::count_voters(const Membership& members, base::Instant now) const {
@@ -61,8 +67,7 @@ bool SpaceWatch::asks_to_hand_over(const Membership& members, base::Instant now)
 }
 
 bool SpaceWatch::is_unfit(base::NodeId peer) const {
-  const auto report = peers_.find(peer);
-  return is_short_ && report != peers_.end() && report->second.is_short;
+  return is_short_ && reported_by(peer) == DiskSpace::kShort;
 }
 
 }  // namespace holdfast::paxos

@@ -24,10 +24,8 @@ class SpaceWatch {
   // True: this node's disk has just become short, so ask the peers about theirs now.
   bool set_short(bool is_short, base::Instant now);
   bool is_short() const { return is_short_; }
-  bool is_short(base::NodeId peer) const {
-    return peers_.contains(peer) && peers_.at(peer).is_short;
-  }
-  void on_reply(base::NodeId from, bool is_short, base::Instant now);
+  DiskSpace reported_by(base::NodeId peer) const;
+  void on_reply(base::NodeId from, bool is_short, base::Instant asked_at);
   void forget(base::NodeId peer) { peers_.erase(peer); }
 
   // These three are asked on the leader.

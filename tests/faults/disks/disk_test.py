@@ -300,3 +300,35 @@ def test_a_leader_whose_disk_alone_fills_up_hands_over_as_root(tmp_path):
         fill(tmp_path / "1" / "filler", leave=5_000_000)
         wait_for(lambda: cell.leader() in (2, 3), "nobody takes over")
         assert put(cell, "k").returncode == 0
+
+
+@AS_ROOT
+def test_no_change_of_voters_makes_the_quorum_need_a_full_disk_as_root(tmp_path):
+    def refusal(*change):
+        done = cell.lockctl("member", *change, timeout=90)
+        assert done.returncode == 1, done.stderr
+        assert put(cell, "k").returncode == 0
+        return done.stderr
+
+    with (small_disk(tmp_path / "3", "48m"), small_disk(tmp_path / "4", "48m"),
+          Cell(nodes=3, directory=tmp_path) as cell):
+        cell.wait_leader()
+        cell.join(4)
+        cell.wait_learner(4)
+        cell.change("leader", "transfer", "1")
+        for i in (4, 3):
+            fill(tmp_path / str(i) / "filler", leave=5_000_000)
+            wait_for(lambda i=i: f"node {i} has a disk that is nearly full"
+                     in cell.lockctl("status").stdout, "the node notices")
+        # A restarted leader has no report from before the disks filled up.
+        cell.stop(1)
+        cell.start(1)
+        cell.wait_caught_up()
+        cell.change("leader", "transfer", "1")
+
+        assert "nearly full (node 3)" in refusal("remove", 2)
+        assert "nearly full (node 3, node 4)" in refusal("promote", 4)
+
+        cell.join(5)
+        cell.change("member", "replace", 3, f"5={cell.nodes[5].address}")
+        assert put(cell, "k").returncode == 0

@@ -90,6 +90,73 @@ TEST_CASE("node: a voter that mends is none of those without whom the cell would
   CHECK(why.find("node " + std::to_string(mends + 1) + " can't vote") != std::string::npos);
 }
 
+TEST_CASE("node: a removal is refused only if it takes the quorum's free space away") {
+  struct Case {
+    uint32_t nodes;
+    std::vector<uint32_t> full, dead;  // these and `removed` count from the leader, which is 0
+    uint32_t removed;
+    bool is_refused;
+  };
+  const std::vector<Case> cases{
+      {3, {1}, {}, 2, true},     {3, {1}, {}, 0, true},    {3, {1}, {}, 1, false},
+      {3, {1, 2}, {}, 1, false}, {3, {1}, {2}, 2, false},  {3, {0, 1, 2}, {}, 1, false},
+      {5, {1}, {}, 2, false},    {5, {1, 2}, {}, 3, true}, {5, {1, 2}, {}, 2, false},
+      {5, {1}, {2}, 3, true},    {5, {1}, {2}, 2, false},  {5, {1}, {2}, 1, false}};
+  for (const Case& each : cases) {
+    CAPTURE(&each - cases.data());
+    Bench bench(each.nodes);
+    const uint32_t leader = leader_of_idle_cell(bench);
+    const auto index = [&](uint32_t rank) { return (leader + rank) % each.nodes; };
+    for (const uint32_t rank : each.full) bench.node(index(rank)).on_space(true, bench.now());
+    bench.lost = [&](uint32_t from, uint32_t, const paxos::Message&) {
+      return std::ranges::count(each.dead, from, index) != 0;
+    };
+    bench.pass_ms(2'000);
+
+    const std::string why = refusal(bench, leader, RemoveMember{NodeId{index(each.removed) + 1}});
+
+    CAPTURE(why);
+    CHECK((why.find("nearly full") != std::string::npos) == each.is_refused);
+    CHECK(bench.node(leader).replica().config().voters() == each.nodes - (each.is_refused ? 0 : 1));
+  }
+}
+
+TEST_CASE("node: a leader that can't hand over refuses a removal that needs its own full disk") {
+  Bench bench(3);
+  const uint32_t leader = leader_of_idle_cell(bench);
+  bench.lost = [](uint32_t, uint32_t, const paxos::Message& message) {
+    return std::holds_alternative<paxos::TakeOver>(message);
+  };
+  bench.node(leader).on_space(true, bench.now());
+  bench.pass_ms(2'000);
+  const std::string why = refusal(bench, leader, RemoveMember{NodeId{(leader + 1) % 3 + 1}});
+  CHECK(why.find("nearly full (node " + std::to_string(leader + 1) + ")") != std::string::npos);
+}
+
+TEST_CASE("node: a change waits for a needed voter's first report of its disk, even a late one") {
+  for (const bool is_full : {false, true}) {
+    CAPTURE(is_full);
+    Bench bench(3);
+    bench.lost = [](uint32_t, uint32_t, const paxos::Message& message) {
+      return std::holds_alternative<paxos::ClockReply>(message);
+    };
+    const uint32_t leader = bench.elect();
+    const NodeId needed{(leader + 1) % 3 + 1}, removed{(leader + 2) % 3 + 1};
+    paxos::ClockReply report{bench.now(), bench.now()};
+    report.is_short = is_full;
+    const ClientRef ref = bench.admin(leader, RemoveMember{removed});
+    bench.pass_ms(1'000);
+    CHECK_FALSE(bench.answers.admin.contains(ref));
+
+    Effects ignored;
+    bench.node(leader).on_message(needed, report, bench.now(), ignored);
+    bench.settle();
+
+    REQUIRE(bench.answers.admin.contains(ref));
+    CHECK(bench.answers.admin.at(ref).error.has_value() == is_full);
+  }
+}
+
 TEST_CASE("node: a new ballot tells a slow disk from a hung one") {
   // The follower's first vote in the ballot waits for the write of its promise.
   for (const int64_t fsync_ms : {3'000, 10'000}) {
@@ -192,7 +259,7 @@ TEST_CASE("node: a request that comes again while it is under way gets the same 
   // Why: a client that loses its connection asks again. It was told that its own change was
   // another one, and lockctl failed although the change was made.
   Bench bench(3);
-  const uint32_t leader = bench.elect();
+  const uint32_t leader = leader_of_idle_cell(bench);
   const NodeId self{leader + 1}, next{(leader + 1) % 3 + 1}, third{(leader + 2) % 3 + 1};
   SUBCASE("a change") {
     const UpdateMember move{next, "there:1"};
