@@ -33,6 +33,26 @@ capnp::ReaderOptions reader_options() {
   return options;
 }
 
+// The exception that a message carries, or a default one.
+capnp::rpc::Exception::Reader exception_in(capnp::rpc::Message::Reader message) {
+  if (message.isAbort()) return message.getAbort();
+  if (message.isReturn() && message.getReturn().isException()) {
+    return message.getReturn().getException();
+  }
+  if (message.isResolve() && message.getResolve().isException()) {
+    return message.getResolve().getException();
+  }
+  return {};
+}
+
+// Cap'n Proto copies a remote exception's type unchecked. Before 1.5, printing that exception uses
+// the type as an index into a table of four names, which can crash the process.
+void check_exception_type(capnp::IncomingRpcMessage& message) {
+  const auto type = exception_in(message.getBody().getAs<capnp::rpc::Message>()).getType();
+  const bool is_known = type <= capnp::rpc::Exception::Type::UNIMPLEMENTED;
+  KJ_REQUIRE(is_known, "the message has an exception of an unknown type");
+}
+
 }  // namespace
 
 class MessageNetwork::Outgoing final : public capnp::OutgoingRpcMessage {
@@ -209,6 +229,7 @@ bool MessageNetwork::take_message(MaybeMessage& message) {
     std::memcpy(copy.begin(), frame.begin(), frame.asBytes().size());
     stream_.consume(copy.asBytes().size());
     auto incoming = kj::heap<Incoming>(kj::mv(copy));
+    check_exception_type(*incoming);
     count_call(*incoming);
     message = kj::Own<capnp::IncomingRpcMessage>(kj::mv(incoming));
     return true;

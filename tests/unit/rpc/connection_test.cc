@@ -248,6 +248,30 @@ void append_leases(Bytes& to, uint32_t question, uint32_t answer_bytes) {
                                         [&](auto params) { params.setLimit(answer_bytes); });
 }
 
+// A server's response to a bootstrap request, which fails it with that kind of message.
+Bytes failed_bootstrap(capnp::rpc::Message::Which kind, capnp::rpc::Exception::Type type) {
+  using capnp::rpc::Message;
+  Bytes bytes;
+  if (kind == Message::RESOLVE) {
+    // The results are a promise, to which their content points as capability 0.
+    capnp::MallocMessageBuilder promise;
+    auto results = promise.initRoot<Message>().initReturn().initResults();
+    results.initCapTable(1)[0].setSenderPromise(0);
+    capnp::BuilderCapabilityTable table;
+    table.imbue(results.getContent()).setAs<capnp::Capability>(KJ_EXCEPTION(FAILED, "unused"));
+    append(bytes, promise);
+  }
+  capnp::MallocMessageBuilder message;
+  auto root = message.initRoot<Message>();
+  auto exception = kind == Message::ABORT    ? root.initAbort()
+                   : kind == Message::RETURN ? root.initReturn().initException()
+                                             : root.initResolve().initException();
+  exception.setType(type);
+  exception.setReason("the reason");
+  append(bytes, message);
+  return bytes;
+}
+
 // A frame's beginning that claims these segments' sizes, in words.
 Bytes claim(const std::vector<uint32_t>& segments) {
   std::vector<uint32_t> table{static_cast<uint32_t>(segments.size() - 1)};
@@ -325,6 +349,35 @@ TEST_CASE("connection: what is no message ends its own connection only") {
     world.check_alive();
   }
   CHECK(world.all_closed());
+}
+
+TEST_CASE("connection: an exception of an unknown type closes the connection, and can be printed") {
+  using capnp::rpc::Message;
+  for (const auto kind : {Message::RETURN, Message::RESOLVE, Message::ABORT}) {
+    for (const int type : {3, 4, 0xffff}) {
+      CAPTURE(static_cast<int>(kind));
+      CAPTURE(type);
+      World world;
+      const Address address = test_address("exception");
+      kj::Own<BufferedStream> server;
+      auto listener = listen_for_streams(
+          world.loop, address,
+          [&](kj::Own<BufferedStream> stream, const std::string&) { server = kj::mv(stream); });
+      Client client(dial(world.loop.port(), address).wait(world.loop.wait_scope()));
+      auto capability = client.bootstrap();
+      REQUIRE(run_until(world.loop, [&] { return server.get() != nullptr; }));
+
+      const Bytes bytes = failed_bootstrap(kind, static_cast<capnp::rpc::Exception::Type>(type));
+      server->queue(bytes.data(), bytes.size());
+
+      auto failure = capability.whenResolved().then(
+          [] { return std::string(); },
+          [](kj::Exception&& error) { return std::string(kj::str(error).cStr()); });
+      const std::string text = failure.wait(world.loop.wait_scope());
+      CAPTURE(text);
+      CHECK(text.find(type == 3 ? "the reason" : "unknown type") != std::string::npos);
+    }
+  }
 }
 
 TEST_CASE("connection: a stranger's message may be as large as a request, a peer's larger") {
