@@ -66,6 +66,7 @@ class Gate {
     size_t plain_connections = 0;
   };
   Counts counts();
+  kj::Timer& timer() { return port_.timer(); }
 
  private:
   bool takes_plain_nodes() const;

@@ -27,6 +27,7 @@ class SharedConnection final : public rpc::ConnectionHandle {
   void admit_peer(rpc::MessageNetwork::OnTold) override {}
   // The way has taken the place already.
   std::shared_ptr<void> take_lasting_place() override { return std::make_shared<bool>(); }
+  bool replaces_silent_relays() const override { return false; }
   void close(const std::string&) override {}
 
  private:

@@ -12,6 +12,7 @@
 
 #include "daemon/gate/gate.h"
 #include "rpc/limits.h"
+#include "rpc/net/socket.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/proof_convert.h"
 
@@ -60,6 +61,7 @@ class DropWatch final : public capnp::MembranePolicy, public kj::Refcounted {
 
 void Relay::Way::close() {
   opening.cancel("the client has requested a new relay connection");
+  limits_silence = nullptr;
   client = nullptr;
   place = nullptr;
 }
@@ -148,6 +150,9 @@ kj::Promise<void> Relay::open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>
           kj::throwFatalException(KJ_EXCEPTION(FAILED, "refused to relay to that member", why));
         }
         way.client = kj::heap<rpc::Client>(kj::mv(stream));
+        if (!connection_->replaces_silent_relays()) {
+          way.limits_silence = limit_silence(way).eagerlyEvaluate(nullptr);
+        }
         return enter(way, context);
       })
       .then([&way, context, watch = kj::mv(watch)]() mutable {
@@ -157,6 +162,27 @@ kj::Promise<void> Relay::open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>
         results.setKeepsEarlier(true);
         way.closes_when_broken = way.close_after(way.client->on_disconnect());
       });
+}
+
+// G11: every retry of an HTTP client uses the same connection, so TCP must close one that a
+// firewall has dropped. But if the whole member is distant or paused, a reconnect would only cost
+// time. So the timeout never expires before the member has responded to a later query of this node.
+kj::Promise<void> Relay::limit_silence(Way& way) {
+  constexpr int kUpdateEveryMs = 500;
+  constexpr int kJitterMs = 1'000;
+  constexpr int kMarginMs = rpc::kPeerKeepaliveIdleS * 1'000 + kUpdateEveryMs + kJitterMs;
+
+  const base::Duration lag = rpc::boottime_now() - access_.node().replica().echoed_by(way.member);
+  const auto timeout_ms = std::clamp<int64_t>(lag.ms_floor() + kMarginMs, rpc::kPeerUserTimeoutMs,
+                                              rpc::kClientUserTimeoutMs);
+  rpc::set_patience(KJ_ASSERT_NONNULL(way.client->stream().getFd()), rpc::kPeerKeepaliveIdleS,
+                    rpc::kPeerKeepaliveIntervalS, static_cast<int>(timeout_ms));
+
+  auto due = access_.gate()->timer().afterDelay(kUpdateEveryMs * kj::MILLISECONDS);
+  return due.then([this, &way, alive = access_.alive()]() -> kj::Promise<void> {
+    if (!*alive) return kj::READY_NOW;
+    return limit_silence(way);
+  });
 }
 
 kj::Promise<void> Relay::enter(Way& way, Context context) {

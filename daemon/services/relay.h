@@ -45,11 +45,13 @@ class Relay {
     kj::Canceler opening;
     kj::Promise<void> closes_when_dropped = nullptr;
     kj::Promise<void> closes_when_broken = nullptr;
+    kj::Promise<void> limits_silence = nullptr;
   };
 
   std::shared_ptr<void> find_place(base::NodeId member);
   kj::Promise<void> open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
                          Context context);
+  kj::Promise<void> limit_silence(Way& way);
   kj::Promise<void> enter(Way& way, Context context);
 
   NodeAccess& access_;

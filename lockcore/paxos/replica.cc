@@ -456,6 +456,11 @@ DiskSpace Replica::disk_space(base::NodeId member) const {
   return state_->space.is_short() ? DiskSpace::kShort : DiskSpace::kEnough;
 }
 
+base::Instant Replica::echoed_by(base::NodeId peer) const {
+  const Peer* found = state_->members.find(peer);
+  return found == nullptr ? base::Instant{} : found->echoed;
+}
+
 std::vector<Replica::PeerView> Replica::peers() const {
   std::vector<PeerView> views;
   for (const Peer& peer : state_->members.peers()) {

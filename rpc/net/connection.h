@@ -46,6 +46,8 @@ class ConnectionHandle {
   // For a connection that a service makes on this one's behalf: it counts against max_connections
   // as long as the result lives. Null: there is no room.
   virtual std::shared_ptr<void> take_lasting_place() { return nullptr; }
+  // Whether the client asks for a new relayed connection when its present one is unresponsive.
+  virtual bool replaces_silent_relays() const { return true; }
   // Ends it at the end of this turn, and tells people why.
   virtual void close(const std::string& reason) = 0;
 
