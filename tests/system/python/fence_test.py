@@ -1,5 +1,7 @@
 """Fences, verify, forced releases, lock-delays: what keeps a former holder from doing harm."""
 
+import copy
+import pickle
 import sqlite3
 import time
 from decimal import Decimal
@@ -268,3 +270,14 @@ def test_no_delay_follows_a_release_or_a_close(cell, session, name):
 def test_a_delay_out_of_range_is_an_invalid_argument(cell, delay):
     with pytest.raises(holdfast.InvalidArgument):
         cell.session(lock_delay=delay)
+
+
+def test_no_copy_of_a_fence_misses_its_newer_tokens():
+    fence = holdfast.Fence()
+    shallow = copy.copy(fence)
+    fence.admit("a", 2)
+    with pytest.raises(holdfast.Fenced):
+        shallow.admit("a", 1)
+    for duplicate in pickle.dumps, copy.deepcopy:
+        with pytest.raises(TypeError, match="cannot pickle"):
+            duplicate(fence)

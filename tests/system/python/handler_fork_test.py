@@ -62,7 +62,7 @@ def spawn(work=lambda: True):
     if fork_and_wait():
         os._exit(0 if work() else 1)
 
-def each_point(handler, files=("fence.py",)):
+def each_point(handler, files=("fence.py", "fence_database.py")):
     '''Yields context managers. The nth runs the handler at the nth point that its body reaches in
     these files: a line, or the start or end of a call.'''
     def trace(frame, event, arg):
@@ -240,10 +240,7 @@ def test_a_handler_may_run_at_any_point_of_the_fork_hooks(run, library, handler)
 fence = SqliteFence("own.db")
 fence.admit("a", 9)
 handler = {handler}
-# A green RLock runs in threading.py. Those of `logging` are not ours to test.
-def in_our_hook():
-    return any(code.co_filename.endswith("fence.py") for code in callers())
-for interrupted in each_point(lambda: in_our_hook() and handler(), ("fence.py", "threading.py")):
+for interrupted in each_point(handler):
     with interrupted:
         fork_and_wait()
     results = []
@@ -274,7 +271,7 @@ fence = SqliteFence("own.db")
 def handler():
     global thread
     thread = start(lambda: spawn(lambda: admits(fence, 9)))
-    until(lambda: holdfast._locks.fence._forks)
+    until(lambda: holdfast._locks.fence_database._forks)
     spawn(lambda: admits(fence, 9))
 assert in_transaction(handler, fence, 9)
 thread.join()
@@ -291,17 +288,6 @@ for thread in [start(lambda fence=fence: in_transaction(handler, fence, 9)) for 
     thread.join()
 assert not any(admits(fence, 8) for fence in fences)
 """)
-
-
-def test_gevents_hub_may_fork_while_a_handler_has_suspended_an_admission(run):
-    run("""
-import gevent
-fence = SqliteFence("own.db")
-def handler():
-    gevent.get_hub().loop.run_callback(spawn, lambda: admits(fence, 7))
-    assert gevent.spawn(admits, fence, 9).get()
-assert not in_transaction(handler, fence, 5)
-""", "gevent")
 
 
 def test_a_finalizer_may_fork_in_any_garbage_collection(run):

@@ -4,6 +4,7 @@ folder_files = files(
   'cell.py',
   'election.py',
   'fence.py',
+  'fence_database.py',
   'grant.py',
   'handed.py',
   'holdings.py',
