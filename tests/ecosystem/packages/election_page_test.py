@@ -160,6 +160,15 @@ def test_the_services_of_the_guide_share_one_election(candidate, stack, log, mea
     terminate(*leader)
 
 
+def test_the_cpp_service_retries_if_it_starts_during_an_outage(candidate, stack, log, capfd):
+    cell = stack.enter_context(Cell(nodes=1, start=False))
+    service = candidate(cell, "cpp", "guide")
+    wait_for(lambda: capfd.readouterr().err, "a campaign fails", timeout=60, interval=0.5)
+    cell.start()
+    assert wait_lines(log, 1)[0].startswith("working in term")
+    terminate(service, "cpp")
+
+
 def test_a_readmes_leader_stops_its_work_then_resigns_then_exits(candidate, cell, language, api,
                                                                  log):
     leader = candidate(cell, language, "readme")
