@@ -161,7 +161,7 @@ struct View {
     return refuse(ErrorCode::kConflict,
                   fmt::format("the cell would stop granting locks: after this change its quorum "
                               "would need a disk that is nearly full ({}); free space there, or "
-                              "remove or replace that node first",
+                              "first remove a voter that is full or unreachable",
                               full));
   }
   // Enough of the voters of `next` must vote now: else the change would be the cell's last.
