@@ -23,12 +23,22 @@ guardian.start_tests()
 NODE_LOGS = pathlib.Path(os.environ.get("HOLDFAST_BUILD", ROOT / "build")).resolve() / "node-logs"
 
 _measured = []
+_retried = []
 
 
 @pytest.fixture
 def measured(request):
     """measured("42 ms"): what this test found out, for people to read."""
     return lambda text: _measured.append(f"{request.node.name}: {text}")
+
+
+@pytest.fixture
+def retried(request):
+    """retried(case, message): a case failed and ran again. The summary of ./dev test shows it."""
+    def note(case, message):
+        first_line = (message or "").partition("\n")[0]
+        _retried.append(f"{request.node.name}: {case}: {first_line}")
+    return note
 
 
 def pytest_sessionstart() -> None:
@@ -65,6 +75,8 @@ def pytest_keyboard_interrupt():
 def pytest_terminal_summary(terminalreporter):
     for line in _measured:
         terminalreporter.write_line("measured: " + line)
+    for line in _retried:
+        terminalreporter.write_line("retried: " + line)
     for report in terminalreporter.stats.get("skipped", ()):
         reason = report.longrepr[2].removeprefix("Skipped: ")
         terminalreporter.write_line(f"skipped: {report.nodeid}: {reason}")

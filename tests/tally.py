@@ -10,7 +10,7 @@ fails without naming a failed case (a crash, a timeout, a sanitizer's report) ad
 A log that is missing or empty is a failure too, and so is a program that selected no case: nothing
 ran. A case that can't run here prints a line `skipped: CASE: REASON`; tests/conftest.py does so for
 pytest, tests/harness/skip.h for doctest. In CI with all of root's rights, a case that "needs root"
-and was skipped is a failure.
+and was skipped is a failure. Lines that begin with `retried: ` are repeated.
 """
 
 import json
@@ -25,6 +25,7 @@ DOCTEST = re.compile(r"\[doctest\] test cases:\s*\d+ \|\s*(\d+) passed \|\s*(\d+
 PYTEST_LAST_LINE = re.compile(
     r"^(?:=+ )?((?:\d+ \w+(?:, )?)+|no tests ran) in [\d.]+s", re.MULTILINE)
 SKIPPED = re.compile(r"^skipped: (.+)", re.MULTILINE)
+RETRIED = re.compile(r"^retried: .+", re.MULTILINE)
 CAUSE = re.compile(
     r"^(?:TEST CASE: |.*:\d+: (?:FATAL )?ERROR: |FAILED |ERROR |SUMMARY: "
     r'|  File ".*_test\.py", line \d+ in ).*', re.MULTILINE)
@@ -116,6 +117,8 @@ def main(paths, not_run=""):
         for entry in read(path):
             p, f, skips, why = count(entry)
             passed, failed, skipped = passed + p, failed + f, skipped + skips
+            for line in RETRIED.findall(COLOUR.sub("", entry.get("stdout") or "")):
+                print(line)
             if why:
                 log_ends += node_log_ends(entry)
                 headline = f"{entry['name']} ({tree_of(path)}): {why}"

@@ -33,6 +33,12 @@ def test_cases_of_doctest_and_pytest_are_added_and_any_other_program_counts_as_o
     assert tally(tmp_path, *entries) == (["10 passed, 0 failed"], 0)
 
 
+def test_a_case_that_passed_only_when_it_was_retried_is_named(tmp_path):
+    retried = "retried: test_python[aio_test.py]: test_a: assert 1 == 2"
+    entry = {"result": "OK", "stdout": f".\n{retried}\n1 passed in 0.21s\n"}
+    assert tally(tmp_path, entry) == ([retried, "1 passed, 0 failed"], 0)
+
+
 def test_a_program_that_fails_counts_at_least_once(tmp_path):
     crash = {"result": "FAIL", "stdout": "=== 3 passed in 65.20s (0:01:05) ===\n"}
     failures = {"result": "FAIL", "stdout": "2 failed, 1 passed, 1 error in 1.00s\n"}

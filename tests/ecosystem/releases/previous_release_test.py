@@ -108,11 +108,11 @@ def fixture_runs(request, tree, tmp_path_factory):
 
 
 @pytest.fixture(name="check")
-def fixture_check(runs, measured):
+def fixture_check(runs, retried):
     def check(path):
         done, again, skipped = runs[path].result()
-        if again:
-            measured(f"failed, and run again: {again}")
+        for case, message in again:
+            retried(case, message)
         if done.returncode != 0:
             # Indented, so that tally.py doesn't count these lines.
             pytest.fail(done.stdout[-20_000:].replace("\n", "\n  "), pytrace=False)
