@@ -1,0 +1,25 @@
+"""The modules of `kubectl holdfast`.
+
+A command compares the cell and the cluster with its goal, and returns a Plan of the steps that are
+still missing. Resuming therefore needs no code of its own: the same command finds fewer steps.
+What can't be observed afterwards, such as which claim belonged to a removed member, is written to
+the journal before it is needed.
+
+Each module imports only those above it:
+
+    console       errors, and output that is safe for a terminal
+    waiting       retries with a time limit
+    files         replaces a local file atomically
+    plan          steps, and the confirmation before them
+    kubectl       runs kubectl in one context and namespace
+    cluster       the StatefulSet, its pods and claims, and holdfast-ids
+    manifest      the user's statefulset.yaml
+    journal       the ConfigMap that records unfinished commands
+    cell          runs lockctl in the pods
+    volume        the shell scripts that read and write a pod's volume
+    deployment    all of the above for one cell, as the commands receive it
+    membership    the steps that `scale` and `replace` share
+    sources       what `restore` and `recover` create a cell from
+    commands/     one module for each command; `restore` includes `recover`
+    cli           the command line
+"""

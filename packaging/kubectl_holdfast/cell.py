@@ -1,0 +1,215 @@
+"""Queries and changes the cell by running lockctl in its pods.
+
+There lockctl uses the daemon's unix socket, which needs no certificate and no access rule.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from .cluster import NAME, Cluster, pod_name
+from .console import Failure, NotYet, one_line
+from .kubectl import Json, Kubectl
+
+STATUS_TIMEOUT_S, CHANGE_TIMEOUT_S = 5, 30
+EXEC_ALLOWANCE_S = 15  # for kubectl to reach the container
+# Exit codes of lockctl that a retry can't change: invalid, over a limit, denied, unsupported.
+PERMANENT_ERRORS = (2, 73, 77, 78)
+# Cells from older manifests have addresses without a namespace.
+POD_ADDRESS = re.compile(rf"{NAME}-([0-9]+)\.{NAME}(?:\.([^.:]+)(?:\.svc(?:\.[^:]*)?)?)?:[0-9]+")
+
+
+class Refused(Failure):
+    """lockctl has reported an error that a retry wouldn't fix."""
+
+    def __init__(self, error: Json) -> None:
+        super().__init__(error["message"])
+        self.error = error
+
+
+def first_object(output: bytes) -> Json | None:
+    """A status without a leader is followed by a second line, with the error."""
+    try:
+        return dict(json.loads(output.partition(b"\n")[0]))
+    except (ValueError, TypeError):
+        return None
+
+
+@dataclass(frozen=True)
+class Node:
+    """A row of `lockctl members`."""
+
+    id: int
+    name: str
+    address: str
+    role: str
+    is_voter: bool
+    pod: int | None  # None: the address is not that of a pod in this namespace
+
+    @property
+    def is_empty(self) -> bool:
+        """Its daemon runs, but has neither bootstrapped nor joined a cell."""
+        return self.role == "founding"
+
+    @property
+    def responds(self) -> bool:
+        return self.role != "unreachable"
+
+
+@dataclass(frozen=True)
+class View:
+    """The cell as lockctl sees it from one pod."""
+
+    pod: int
+    cell: str
+    nodes: list[Node]
+    leader: Node | None
+    has_rival: bool  # another cell at the members' addresses has a leader too
+
+    @property
+    def own(self) -> Node | None:
+        """The daemon of the pod that was asked."""
+        return next((node for node in self.nodes if node.name == pod_name(self.pod)), None)
+
+    @property
+    def members(self) -> list[Node]:
+        """lockctl also lists a daemon that responds at a member's address under another ID."""
+        silent = {node.pod for node in self.nodes if not node.responds} - {None}
+        return [node for node in self.nodes
+                if node.is_voter or not node.responds or node.pod not in silent]
+
+    def member_at(self, index: int) -> Node | None:
+        return next((node for node in self.members if node.pod == index), None)
+
+    def has_member(self, node_id: int) -> bool:
+        return any(node.id == node_id for node in self.members)
+
+    def require_own_members(self) -> None:
+        """Pods that were copied from another namespace would forward changes to the original."""
+        pods = [node.pod for node in self.members]
+        for node in self.members:
+            if node.pod is None:
+                raise Failure(
+                    f"node {node.id} has the address {node.address}, which is not a pod of this "
+                    "namespace. If the volumes were copied from another namespace, make them a "
+                    "separate cell with `kubectl holdfast recover`. Otherwise correct the address "
+                    "with `lockctl member update`")
+            if pods.count(node.pod) > 1:
+                raise Failure(f"several members have an address of {pod_name(node.pod)}. Remove "
+                              "the one that doesn't run there with `lockctl member remove`")
+        if self.has_rival:
+            raise Failure("the pods belong to two cells, which both have a leader and grant the "
+                          f"same locks. See `lockctl status` in {pod_name(self.pod)}")
+
+
+class Cell:
+    def __init__(self, kubectl: Kubectl, cluster: Cluster) -> None:
+        self._kubectl, self._cluster = kubectl, cluster
+
+    def address_of(self, index: int) -> str:
+        return f"{pod_name(index)}.{NAME}.{self._kubectl.namespace}.svc:7420"
+
+    def _lockctl(self, index: int, timeout_s: int, *arguments: str) -> Json:
+        done = self._kubectl.exec(pod_name(index), "lockctl", "-o", "json", "--timeout",
+                                  f"{timeout_s}s", *arguments,
+                                  timeout_s=timeout_s + EXEC_ALLOWANCE_S)
+        result = first_object(done.stdout)
+        if result is None:
+            raise NotYet(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
+        if "error" not in result:
+            return result
+        if done.returncode in PERMANENT_ERRORS:
+            raise Refused(result["error"])
+        raise NotYet(result["error"]["message"])
+
+    # -- queries -----------------------------------------------------------------------------------
+
+    def _node(self, row: Json) -> Node:
+        found = POD_ADDRESS.fullmatch(row["address"])
+        pod = int(found[1]) if found and found[2] in (None, self._kubectl.namespace) else None
+        return Node(row["id"], row["name"], row["address"], row["role"], row["voter"], pod)
+
+    def view_from(self, index: int) -> View | None:
+        """None if the pod's daemon doesn't respond."""
+        try:
+            result = self._lockctl(index, STATUS_TIMEOUT_S, "members")
+        except (NotYet, Refused):
+            return None
+        nodes = [self._node(row) for row in result["members"]]
+        leader = next((node for node in nodes if node.id == result["leader"]), None)
+        return View(index, result["cell"], nodes, leader,
+                    any(other["leader"] for other in result.get("otherCells", [])))
+
+    def views(self) -> Iterator[View]:
+        """Asks each running pod in turn. Ready pods come first, because a dead one takes long."""
+        pods = self._cluster.pods()
+        for index in sorted(pods, key=lambda index: not pods[index].is_ready):
+            if pods[index].is_running and (view := self.view_from(index)):
+                yield view
+
+    def leaders_view(self) -> View:
+        """The current membership. Refuses a cell with members outside this namespace."""
+        for view in self.views():
+            if view.leader is None or view.leader.pod is None:
+                if view.cell:
+                    view.require_own_members()
+                continue
+            if view.leader.pod != view.pod:
+                # A removed node lists itself, and a DNS cache may hide a member from a follower.
+                theirs = self.view_from(view.leader.pod)
+                view = theirs if theirs and theirs.leader else view
+            view.require_own_members()
+            return view
+        raise NotYet("the cell has no leader")
+
+    def is_healthy(self, view: View, member: Node) -> bool:
+        """For 30 s after a pod's restart, a DNS cache may hide it from lockctl in other pods."""
+        if member.responds or member.pod is None:
+            return member.responds and not member.is_empty
+        own = self.view_from(member.pod)
+        return bool(own and own.leader and own.cell == view.cell and own.own
+                    and own.own.id == member.id and not own.own.is_empty)
+
+    # -- membership changes, each of which is safe to repeat ---------------------------------------
+
+    def _change(self, subject: int, *arguments: str) -> None:
+        """Avoids the pod `subject`, whose daemon exits when it is removed."""
+        view = self.leaders_view()
+        others = [node.pod for node in view.members if node.pod is not None and node.pod != subject
+                  and node.responds and not node.is_empty]
+        obstacle = NotYet(f"no member but {pod_name(subject)} responds")
+        for index in [view.pod] if view.pod != subject else others:
+            try:
+                self._lockctl(index, CHANGE_TIMEOUT_S, "member", *arguments)
+                return
+            except NotYet as error:
+                obstacle = error
+        raise obstacle
+
+    def add(self, index: int, first_id: int) -> int:
+        """Adds a learner under the first ID from `first_id` that the cell has never used."""
+        node_id = first_id
+        while True:
+            try:
+                self._change(index, "add", f"{node_id}={self.address_of(index)}")
+                return node_id
+            except Refused as refusal:
+                if "removed" not in refusal.error:
+                    raise
+            node_id += 1
+
+    def promote(self, index: int, node_id: int) -> None:
+        self._change(index, "promote", str(node_id))
+
+    def remove(self, index: int, node_id: int) -> bool:
+        """True if the node is removed, now or earlier. False if it never was a member."""
+        try:
+            self._change(index, "remove", str(node_id))
+        except Refused as refusal:
+            if refusal.error["code"] != "invalidArgument":
+                raise
+            return False
+        return True

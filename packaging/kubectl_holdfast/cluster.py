@@ -1,0 +1,227 @@
+"""The cell's Kubernetes objects. A pod and its claim are identified by the pod's index."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from .console import Failure, NotYet
+from .kubectl import CONTAINER, Json, Kubectl
+
+NAME = "holdfast"
+IDS = "holdfast-ids"
+ID_PREFIX = "ID_OF_POD_"
+MAINTENANCE = "MAINTENANCE"
+DATA_DIR = "/var/lib/holdfast"
+FIRST_PODS = 3  # without an entry in holdfast-ids, they are nodes 1 to 3
+
+STUCK_POD_ADVICE = ("If a pod's machine is dead, power it off, and only then force the pod's "
+                    "deletion yourself.")
+
+
+def pod_name(index: int) -> str:
+    return f"{NAME}-{index}"
+
+
+def claim_name(index: int) -> str:
+    return f"data-{pod_name(index)}"
+
+
+def index_after(prefix: str, name: str) -> int | None:
+    found = re.fullmatch(re.escape(prefix) + "(0|[1-9][0-9]*)", name)
+    return int(found[1]) if found else None
+
+
+@dataclass(frozen=True)
+class Container:
+    """The daemon's container, in a pod or a pod template."""
+
+    spec: Json
+
+    @staticmethod
+    def of(pod_spec: Json) -> Container:
+        return Container(next((each for each in pod_spec.get("containers", [])
+                               if each["name"] == CONTAINER), {}))
+
+    def variable(self, name: str) -> str | None:
+        """Empty if the value comes from another object."""
+        values = {each["name"]: each.get("value", "") for each in self.spec.get("env", [])}
+        return values.get(name)
+
+    @property
+    def script(self) -> str:
+        return " ".join(self.spec.get("command", []) + self.spec.get("args", []))
+
+    @property
+    def tls(self) -> str:
+        mode = self.variable("HOLDFASTD_TLS")
+        return "off" if mode is None else mode
+
+    @property
+    def uses_volume(self) -> bool:
+        """Whether the daemon keeps its data where the manifest mounts the volume."""
+        directory = self.variable("HOLDFASTD_DATA_DIR")
+        return directory in (None, DATA_DIR) and "--data-dir" not in self.script
+
+
+@dataclass(frozen=True)
+class StatefulSet:
+    replicas: int
+    container: Container
+
+    @staticmethod
+    def of(found: Json) -> StatefulSet:
+        spec = found["spec"]
+        return StatefulSet(spec.get("replicas", 1), Container.of(spec["template"]["spec"]))
+
+
+@dataclass(frozen=True)
+class Pod:
+    name: str
+    uid: str
+    container: Container
+    is_scheduled: bool
+    is_terminating: bool
+    is_running: bool
+    is_ready: bool
+    exit_code: int | None  # set if the container has exited, and hasn't been restarted yet
+    state: str  # as in `kubectl get pods`
+    detail: str  # Kubernetes' explanation of the state
+
+    @staticmethod
+    def of(found: Json) -> Pod:
+        metadata, spec, status = found["metadata"], found.get("spec", {}), found.get("status", {})
+        conditions = {each["type"]: each for each in status.get("conditions", [])}
+        container: Json = next((each for each in status.get("containerStatuses", [])
+                                if each["name"] == CONTAINER), {})
+        state = container.get("state", {})
+        is_terminating, is_running = "deletionTimestamp" in metadata, "running" in state
+        # A terminating pod may still report that it is ready.
+        is_ready = conditions.get("Ready", {}).get("status") == "True" and not is_terminating
+        exited = state.get("terminated") or container.get("lastState", {}).get("terminated", {})
+        why = state.get("waiting") or state.get("terminated") or conditions.get("PodScheduled", {})
+        if is_terminating:
+            label = "Terminating"
+        elif is_running:
+            label = "Ready" if is_ready else "NotReady"
+        else:
+            label = why.get("reason", "Pending")
+        return Pod(metadata["name"], metadata["uid"], Container.of(spec), "nodeName" in spec,
+                   is_terminating, is_running, is_ready,
+                   None if is_running else exited.get("exitCode"), label, why.get("message", ""))
+
+
+@dataclass(frozen=True)
+class Claim:
+    uid: str
+    phase: str
+    is_terminating: bool
+
+
+@dataclass(frozen=True)
+class Ids:
+    """The contents of holdfast-ids."""
+
+    data: dict[str, str]
+
+    @property
+    def assigned(self) -> dict[int, int]:
+        """Pod index -> node ID."""
+        pairs = ((index_after(ID_PREFIX, key), value.strip()) for key, value in self.data.items())
+        return {index: int(value) for index, value in pairs
+                if index is not None and value.isdecimal()}
+
+    def node_of(self, index: int) -> int | None:
+        """The ID with which the manifest's script starts this pod."""
+        return self.assigned.get(index, index + 1 if index < FIRST_PODS else None)
+
+    @property
+    def in_maintenance(self) -> bool:
+        return bool(self.data.get(MAINTENANCE))
+
+
+class Cluster:
+    def __init__(self, kubectl: Kubectl) -> None:
+        self._kubectl = kubectl
+
+    def stateful_set(self) -> StatefulSet | None:
+        found = self._kubectl.get("statefulset", NAME)
+        return StatefulSet.of(found) if found else None
+
+    def require_stateful_set(self) -> StatefulSet:
+        found = self.stateful_set()
+        if found is None:
+            raise Failure(f"the namespace {self._kubectl.namespace} has no StatefulSet {NAME}. "
+                          "Pass the cell's --namespace and --context")
+        return found
+
+    def set_replicas(self, replicas: int) -> None:
+        # Applying the manifest would also apply whatever else the user has edited in it.
+        self._kubectl.run("scale", f"statefulset/{NAME}", f"--replicas={replicas}")
+
+    # -- pods and claims ---------------------------------------------------------------------------
+
+    def _by_index(self, prefix: str, objects: list[Json]) -> list[tuple[int, Any]]:
+        pairs = ((index_after(prefix, each["metadata"]["name"]), each) for each in objects)
+        return sorted((index, each) for index, each in pairs if index is not None)
+
+    def pods(self) -> dict[int, Pod]:
+        found = self._kubectl.get_all("pods", "-l", f"app.kubernetes.io/name={NAME}")
+        return {index: Pod.of(each) for index, each in self._by_index(f"{NAME}-", found)}
+
+    def claims(self) -> dict[int, Claim]:
+        # Not by label: the StatefulSet also uses a claim that somebody else has created.
+        return {index: Claim(each["metadata"]["uid"], each.get("status", {}).get("phase", ""),
+                             "deletionTimestamp" in each["metadata"])
+                for index, each in self._by_index(f"data-{NAME}-", self._kubectl.get_all("pvc"))}
+
+    def delete_pod(self, index: int) -> None:
+        self._kubectl.delete("pod", pod_name(index))
+
+    def delete_claim(self, index: int) -> None:
+        self._kubectl.delete("pvc", claim_name(index))
+
+    def last_log_lines(self, pod: Pod) -> list[str]:
+        done = self._kubectl.attempt("logs", pod.name, "-c", CONTAINER, "--tail=5")
+        return done.stdout.decode(errors="replace").strip().splitlines()
+
+    def describe(self, index: int, pod: Pod | None) -> str:
+        if pod is None:
+            return f"{pod_name(index)} doesn't exist"
+        detail = pod.detail
+        if pod.exit_code is not None and not pod.is_terminating:
+            detail = "".join(self.last_log_lines(pod)[-1:]) or detail
+        return f"{pod.name} is {pod.state}" + (f" ({detail})" if detail else "")
+
+    def check_ready(self, indexes: Iterable[int]) -> None:
+        pods = self.pods()
+        for index in indexes:
+            if index not in pods or not pods[index].is_ready:
+                raise NotYet(self.describe(index, pods.get(index)))
+
+    def check_no_pods_from(self, first: int) -> None:
+        for index, pod in self.pods().items():
+            if index >= first:
+                raise NotYet(self.describe(index, pod))
+
+    # -- holdfast-ids ------------------------------------------------------------------------------
+
+    def ids(self) -> Ids | None:
+        found = self._kubectl.get("configmap", IDS)
+        return Ids(found.get("data") or {}) if found else None
+
+    def ids_or_defaults(self) -> Ids:
+        return self.ids() or Ids({})
+
+    def change_ids(self, changes: Mapping[str, str | None]) -> None:
+        """None deletes a key. Pod 0 always gets an entry, because any entry disables bootstrap."""
+        before = self.ids()
+        old = before.data if before else {}
+        wanted: dict[str, str | None] = {f"{ID_PREFIX}0": "1", **old, **changes}
+        if before is None:
+            self._kubectl.create_config_map(
+                IDS, {key: value for key, value in wanted.items() if value is not None})
+        elif difference := {key: value for key, value in wanted.items() if value != old.get(key)}:
+            self._kubectl.patch("configmap", IDS, {"data": difference})

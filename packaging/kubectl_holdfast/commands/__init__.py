@@ -1,0 +1,1 @@
+"""The commands. Each that changes the cell has a function `plan`, which changes nothing."""

@@ -1,0 +1,72 @@
+"""`install`: bootstraps a cell in a namespace that has no trace of one."""
+
+from ..cluster import IDS, NAME, claim_name
+from ..console import Failure
+from ..deployment import Deployment
+from ..journal import INSTALL
+from ..plan import Plan
+from .status import NO_IDS_WARNING
+from .update import check_manifest
+
+
+def plan(deployment: Deployment) -> Plan:
+    cluster, journal = deployment.cluster, deployment.journal
+    deployment.require_no_restore()
+    exists, has_ids = cluster.stateful_set() is not None, cluster.ids() is not None
+    is_own_run = journal.get(INSTALL) is not None and not has_ids
+    if exists and not is_own_run:
+        return plan_for_existing_cell(deployment, has_ids)
+    if not exists:
+        refuse_remains(deployment, has_ids)
+
+    wanted = deployment.manifest.stateful_set()
+    founders = (wanted.container.variable("HOLDFASTD_CLUSTER") or "").count("=")
+    if wanted.replicas != founders:
+        raise Failure(f"{deployment.manifest.path} has {wanted.replicas} replicas, but its "
+                      f"HOLDFASTD_CLUSTER bootstraps {founders} nodes. Set `replicas: {founders}`, "
+                      "and use `kubectl holdfast scale` afterwards")
+    if exists and any(pod.is_ready for pod in cluster.pods().values()):
+        check_manifest(deployment)
+
+    steps = Plan("The cell is installed.", needs_confirmation=False)
+    if not is_own_run:
+        steps.add("record that an installation has begun", journal.put, INSTALL, {"begun": True})
+    steps.add(f"apply {deployment.manifest.path}", apply, deployment)
+    steps.add(f"wait until {founders} pods are ready", deployment.wait_until_ready, range(founders))
+    steps.add(f"create the ConfigMap {IDS}, which disables bootstrap", cluster.change_ids, {})
+    steps.add("delete the progress record", journal.drop, INSTALL)
+    return steps
+
+
+def apply(deployment: Deployment) -> None:
+    """An earlier run may have failed because of the manifest, and no pod is updated by itself."""
+    stuck = [index for index, pod in deployment.cluster.pods().items() if not pod.is_running]
+    deployment.manifest.apply()
+    for index in stuck:
+        deployment.cluster.delete_pod(index)
+
+
+def refuse_remains(deployment: Deployment, has_ids: bool) -> None:
+    remains = [f"the ConfigMap {IDS}"] if has_ids else []
+    remains += [f"the claim {claim_name(index)}" for index in deployment.cluster.claims()]
+    if remains:
+        raise Failure(
+            f"this namespace has had a cell, and still has {', '.join(remains)}. A new cell could "
+            "grant locks that are still held. If the volumes are intact, start the cell again with "
+            "`kubectl apply`. Otherwise use `kubectl holdfast restore` or `recover`, or delete "
+            "these objects to start afresh")
+
+
+def plan_for_existing_cell(deployment: Deployment, has_ids: bool) -> Plan:
+    view = deployment.settle(f"a leader of the existing StatefulSet {NAME}",
+                             deployment.cell.leaders_view,
+                             "Nothing was changed, because a new cell could grant locks that are "
+                             "still held. See `kubectl holdfast status`. If the volumes were lost, "
+                             "use `kubectl holdfast restore` or `recover`.")
+    steps = Plan(f"Cell {view.cell} is already installed. To apply a changed manifest, use "
+                 "`kubectl holdfast update`.", needs_confirmation=False)
+    if not has_ids:
+        steps.notes.append(NO_IDS_WARNING)
+    if deployment.journal.get(INSTALL):
+        steps.add("delete the progress record", deployment.journal.drop, INSTALL)
+    return steps

@@ -1,0 +1,106 @@
+"""`replace`: brings back a pod that lost its data, under a new node ID and with a new volume."""
+
+from __future__ import annotations
+
+import re
+
+from ..cell import Node, View
+from ..cluster import FIRST_PODS, claim_name, pod_name
+from ..console import Failure, NotYet
+from ..deployment import Deployment
+from ..membership import Seat
+from ..plan import Plan
+from ..waiting import GaveUp, wait
+
+EXIT_REFUSED_TO_START = 78
+POD_START_S = 30.0
+
+
+def plan(deployment: Deployment, index: int, discard_volume: bool) -> Plan:
+    replicas = deployment.cluster.require_stateful_set().replicas
+    if index >= replicas:
+        raise Failure(f"there is no pod {pod_name(index)}, because the StatefulSet has {replicas} "
+                      "replicas. To resize the cell, use `kubectl holdfast scale`")
+    deployment.require_no_restore()
+    view = deployment.require_leader()
+    seat = Seat(deployment, view, index)
+    member, removal = seat.member, seat.removal
+    assigned = deployment.cluster.ids_or_defaults().node_of(index)
+    if member is None and removal is None and assigned is None and index >= FIRST_PODS:
+        raise Failure(f"{seat.name} is not a member. To add it, use `kubectl holdfast scale 5`")
+
+    is_successor = member is not None and removal is not None and member.id != removal.node
+    steps = Plan(f"{seat.name} is a voter again.")
+    if member is None:
+        seat.plan_leftover_deletion(steps)
+    elif not member.is_voter and (is_successor or assigned != member.id):
+        # Its pod may be empty, but only because it has yet to join.
+        steps.notes.append(f"node {member.id} has already been added for {seat.name}.")
+    elif reason := why_replace(deployment, index, member, discard_volume):
+        steps.notes.append(f"{reason}.")
+        seat.plan_removal(steps, member)
+        seat.plan_claim_deletion(steps)
+        member = None
+    elif member.is_voter and not is_successor:
+        steps = Plan(f"{seat.name} is healthy (node {member.id}), so it wasn't replaced.",
+                     needs_confirmation=False)
+        seat.plan_forgetting(steps)
+        return steps
+
+    if member is None or not member.is_voter:
+        seat.plan_addition(steps)
+        seat.plan_promotion(steps)
+    steps.add(f"wait until {seat.name} is ready", deployment.wait_until_ready, [index])
+    seat.plan_forgetting(steps)
+    return steps
+
+
+def why_replace(deployment: Deployment, index: int, member: Node, discard_volume: bool) -> str:
+    """Empty if the member is healthy. A pod that is just starting gets time to show which it is."""
+    def is_healthy(view: View) -> bool:
+        return any(deployment.cell.is_healthy(view, node) for node in view.members
+                   if node.id == member.id)
+
+    def diagnose() -> str:
+        if evidence := evidence_of_loss(deployment, index, member):
+            return evidence
+        if is_healthy(deployment.cell.leaders_view()):
+            return ""
+        pod = deployment.cluster.pods().get(index)
+        raise NotYet(f"node {member.id} is unreachable, and "
+                     f"{deployment.cluster.describe(index, pod)}")
+
+    try:
+        return wait(
+            f"{pod_name(index)} to show whether it has its data", diagnose,
+            min(deployment.timeout_s, POD_START_S),
+            "That is not evidence that its data is gone, so nothing was changed. If the pod can't "
+            "be repaired, add --discard-volume, which deletes whatever its volume holds.")
+    except GaveUp:
+        if not discard_volume:
+            raise
+    if is_healthy(deployment.require_leader()):
+        return ""
+    return f"node {member.id} is unreachable, and its volume may still have its data"
+
+
+def evidence_of_loss(deployment: Deployment, index: int, member: Node) -> str | None:
+    cluster = deployment.cluster
+    claim, pod = cluster.claims().get(index), cluster.pods().get(index)
+    # A new claim is Pending until it gets its first volume.
+    if claim is None or claim.phase in ("Pending", "Lost"):
+        return f"the claim {claim_name(index)} is {claim.phase if claim else 'gone'}"
+    # A daemon that was pointed at another directory is empty too, beside an intact volume.
+    if pod is None or not pod.container.uses_volume:
+        return None
+    if pod.is_running:
+        view = deployment.cell.view_from(index)
+        if view and view.own and view.own.is_empty:
+            return f"{pod.name} runs with an empty volume"
+    elif pod.exit_code == EXIT_REFUSED_TO_START:
+        # A daemon that has exited can't be asked, so its last words are the only source.
+        verdict = re.compile(f"the disk of node {member.id} was lost or wiped|"
+                             f"node {member.id} has an empty disk|this node's votes are lost")
+        if any(map(verdict.search, cluster.last_log_lines(pod))):
+            return f"{pod.name} has exited because its data was lost"
+    return None

@@ -1,0 +1,61 @@
+"""`update`: applies the manifest, and lets update-pods.sh replace the pods."""
+
+import math
+import os
+import subprocess
+from pathlib import Path
+
+from ..console import Failure, say
+from ..deployment import REPEAT_ADVICE, Deployment
+from ..plan import Plan
+
+SCRIPT = Path(__file__).resolve().parents[2] / "update-pods.sh"
+
+
+def check_manifest(deployment: Deployment) -> list[str]:
+    """Refuses a manifest that would harm the running cell. Returns notes for the plan."""
+    path = deployment.manifest.path
+    live, wanted = deployment.cluster.require_stateful_set(), deployment.manifest.stateful_set()
+    if wanted.replicas != live.replicas:
+        raise Failure(f"{path} has {wanted.replicas} replicas, but the StatefulSet has "
+                      f"{live.replicas}. Set `replicas: {live.replicas}` in it. To resize the "
+                      "cell, use `kubectl holdfast scale`")
+    # The pods keep their settings after somebody has applied a manifest without TLS.
+    modes = {live.container.tls} | {pod.container.tls for pod in deployment.cluster.pods().values()}
+    if wanted.container.tls == "off" and modes != {"off"}:
+        raise Failure(f"the cell uses TLS, but {path} doesn't. Uncomment its `#tls` lines. To turn "
+                      f"TLS off on purpose, run `kubectl apply` and {SCRIPT.name} yourself")
+    if wanted.container.tls == "optional" and "required" in modes:
+        return [f"{path} makes TLS optional, so the cell will accept plaintext connections."]
+    return []
+
+
+def plan(deployment: Deployment) -> Plan:
+    deployment.require_no_restore()
+    if not SCRIPT.is_file():
+        raise Failure(f"{SCRIPT} is missing. Keep it beside kubectl-holdfast")
+    steps = Plan("The pods are updated.", notes=check_manifest(deployment))
+    steps.add(f"apply {deployment.manifest.path}", deployment.manifest.apply)
+    steps.add(f"replace each pod with {SCRIPT.name}, once the cell can spare it", run_script,
+              deployment)
+    return steps
+
+
+def run_script(deployment: Deployment) -> None:
+    # The script's attempts are at least a second apart.
+    environment = {"ATTEMPTS": str(math.ceil(deployment.timeout_s)), **os.environ}
+    with subprocess.Popen(["bash", str(SCRIPT), *deployment.kubectl.options], env=environment,
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT) as script:
+        assert script.stdout is not None
+        line = ""
+        try:
+            for raw in script.stdout:
+                line = raw.decode(errors="replace").rstrip()
+                say(f"  {line}")
+        except BaseException:
+            script.terminate()  # or it would go on deleting pods after an interruption
+            raise
+    if script.returncode != 0:
+        raise Failure(f"{SCRIPT.name} gave up ({line}). See `kubectl holdfast status`. "
+                      f"{REPEAT_ADVICE}")

@@ -1,0 +1,61 @@
+"""The steps of a command, which are shown, confirmed and then run in order."""
+
+import functools
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from .console import Failure, say
+
+
+@dataclass
+class Plan:
+    outcome: str  # printed at the end, also if there are no steps
+    needs_confirmation: bool = True
+    notes: list[str] = field(default_factory=list)
+    steps: list[tuple[str, Callable[[], object]]] = field(default_factory=list)
+
+    def add(self, description: str, action: Callable[..., object], *arguments: object) -> None:
+        self.steps.append((description, functools.partial(action, *arguments)))
+
+    def descriptions(self) -> list[str]:
+        return [description for description, _ in self.steps]
+
+    def show(self) -> None:
+        for note in self.notes:
+            say(f"Note: {note}")
+        if self.steps:
+            say("Plan:")
+        for number, description in enumerate(self.descriptions(), 1):
+            say(f"  {number}. {description}")
+
+    def run(self) -> None:
+        for number, (description, action) in enumerate(self.steps, 1):
+            say(f"[{number}/{len(self.steps)}] {description}")
+            action()
+        say(self.outcome)
+
+
+def confirm() -> None:
+    print("Continue? [y/N] ", end="", flush=True)
+    answer = sys.stdin.readline() if sys.stdin else ""
+    if not answer.endswith("\n") or not sys.stdin.isatty():
+        print(flush=True)
+    if answer.strip().lower() not in ("y", "yes"):
+        raise Failure("not confirmed, so nothing was changed. Answer y, or pass --yes")
+
+
+def carry_out(make_plan: Callable[[], Plan], *, dry_run: bool, confirmed: bool) -> None:
+    plan = make_plan()
+    plan.show()
+    if plan.steps and dry_run:
+        say("This is a dry run, so nothing was changed.")
+        return
+    if plan.steps and plan.needs_confirmation and not confirmed:
+        confirm()
+        # The question may have been open for hours, in which a lost node or a leader came back.
+        shown, plan = plan, make_plan()
+        if plan.descriptions() != shown.descriptions():
+            raise Failure("the cell has changed since the plan was shown, so it wasn't carried "
+                          "out. Run the command again to see the new plan")
+    plan.run()

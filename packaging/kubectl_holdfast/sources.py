@@ -1,0 +1,146 @@
+"""What a new cell is created from: a backup for `restore`, or the best volume for `recover`."""
+
+from __future__ import annotations
+
+import os
+import time
+from pathlib import Path
+from typing import Protocol
+
+from .cluster import DATA_DIR, FIRST_PODS, pod_name
+from .console import Failure, say
+from .deployment import Deployment
+from .volume import Contents, Unusable, Volume, digest_of
+
+SQLITE_HEADER = b"SQLite format 3\0"
+ELECTION_S = 3.0  # a cell that has only just lost its leader has another by then
+
+
+class Source(Protocol):
+    command: str
+    description: str
+    identity: str  # a resumed run must have the same
+
+    def check_before_stopping(self, pod_count: int) -> None:
+        """Raises Failure if the running pods show that the command would be a mistake."""
+
+    def choose_stage(self, volumes: list[Volume]) -> int:
+        """Checks the source and the free space. Returns the pod that generates the directories."""
+
+    def provide(self, stage: Volume) -> str:
+        """Returns the source's path in that pod."""
+
+
+def require_space(volumes: list[Volume], stage: Volume, source_bytes: int, cell_bytes: int) -> None:
+    """The stage holds every node's directory, beside first the source and later its own copy."""
+    for volume in volumes:
+        if volume is stage:
+            volume.require_space(FIRST_PODS * cell_bytes + max(source_bytes, cell_bytes))
+        elif volume.index < FIRST_PODS:
+            volume.require_space(cell_bytes)
+
+
+class BackupFile:
+    command = "restore"
+
+    def __init__(self, deployment: Deployment, path: Path) -> None:
+        self._deployment = deployment
+        self.description = str(path)
+        if not path.is_file():
+            raise Failure(f"{path} is not a file. Pass a backup from `kubectl holdfast backup`")
+        # The file stays open, so a newer backup that replaces it can't change the source.
+        self._file = path.open("rb", buffering=0)
+        if self._file.read(len(SQLITE_HEADER)) != SQLITE_HEADER:
+            raise Failure(f"{path} is not a backup. If it is compressed, decompress it first")
+        self._size = os.fstat(self._file.fileno()).st_size
+        self._digest = digest_of(self._file)
+        self.identity = f"sha256:{self._digest}"
+
+    def check_before_stopping(self, pod_count: int) -> None:
+        deployment = self._deployment
+
+        def check() -> None:
+            pods = deployment.cluster.pods()
+            volumes = [Volume(deployment.kubectl, index, deployment.timeout_s)
+                       for index, pod in pods.items() if pod.is_running and not pod.is_terminating]
+            # A dead machine's pod can't be asked. `stop` reports it, and the check is repeated.
+            volumes = [volume for volume in volumes if pods[volume.index].is_ready] or volumes
+            if volumes:
+                self.choose_stage(volumes)
+
+        # Pods in maintenance have nothing to stop, and are checked in the next step.
+        is_serving = any(pod.is_ready for pod in deployment.cluster.pods().values())
+        if is_serving or not deployment.cluster.ids_or_defaults().in_maintenance:
+            deployment.wait("a pod to check the backup", check, "Nothing was changed.")
+
+    def choose_stage(self, volumes: list[Volume]) -> int:
+        stage = max(volumes, key=lambda volume: volume.space().free)
+        try:
+            stage.inspect("-", self._size, stdin=self._file)
+        except Unusable as error:
+            raise Failure(f"{self.description} can't be restored: {error}") from None
+        require_space(volumes, stage, self._size, self._size)
+        return stage.index
+
+    def provide(self, stage: Volume) -> str:
+        stage.upload(self._file, self._digest)
+        return stage.uploaded
+
+
+class Survivor:
+    command = "recover"
+    description = "the volume with the newest data"
+    identity = "volumes"
+
+    def __init__(self, deployment: Deployment) -> None:
+        self._deployment = deployment
+
+    def check_before_stopping(self, pod_count: int) -> None:
+        if not self._deployment.cluster.claims():
+            raise Failure("this namespace has no volumes to recover from. Pass the cell's "
+                          "--namespace, or use `kubectl holdfast restore`")
+        if self._refuse_leader(pod_count):
+            time.sleep(ELECTION_S)
+            self._refuse_leader(pod_count)
+
+    def _refuse_leader(self, pod_count: int) -> bool:
+        """Returns whether any daemon runs, and so could still be elected."""
+        views = {view.pod: view for view in self._deployment.cell.views()}
+        for view in views.values():
+            # Pods that were copied from another namespace see the original cell's leader.
+            if view.leader and view.leader.pod is not None:
+                raise Failure(f"the cell has a leader, {pod_name(view.leader.pod)}, so it needs no "
+                              "recovery. For a pod that lost its volume, use `kubectl holdfast "
+                              "replace`")
+        for index, pod in self._deployment.cluster.pods().items():
+            if pod.is_ready and index not in views:
+                raise Failure(f"{pod.name} is ready, so the cell may have a leader, but lockctl "
+                              "can't be run there. If its machine is dead, wait until Kubernetes "
+                              "has noticed that")
+        if sum(bool(view.own and view.own.is_empty) for view in views.values()) == pod_count:
+            raise Failure("no volume has any data. Use `kubectl holdfast restore` with a backup")
+        return bool(views)
+
+    def choose_stage(self, volumes: list[Volume]) -> int:
+        found: dict[Volume, Contents] = {}
+        for volume in volumes:
+            size = volume.space().databases
+            try:
+                contents = volume.inspect(DATA_DIR, size) if size else Contents(0, 0, 0)
+            except Unusable as error:
+                say(f"  {volume.pod} has no usable data: {error}")
+                continue
+            say(f"  {volume.pod} has " + (f"slot {contents.slot}" if contents.slot else "no data"))
+            if contents.slot:
+                found[volume] = contents
+        if not found:
+            raise Failure("no volume has usable data. Use `kubectl holdfast restore` with a backup")
+        # Within a cell, revisions grow with slots. A volume left from before an earlier restore
+        # may have a higher slot, but not a higher revision.
+        best = max(found, key=lambda volume: (found[volume].revision, found[volume].slot))
+        require_space(volumes, best, best.space().databases + found[best].bytes, found[best].bytes)
+        say(f"  the source is {best.pod}")
+        return best.index
+
+    def provide(self, stage: Volume) -> str:
+        return DATA_DIR

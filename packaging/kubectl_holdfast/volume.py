@@ -1,0 +1,269 @@
+"""The shell scripts that read and write a pod's volume, with the image's BusyBox and lockctl.
+
+A script may be killed at any point, because the startup probe restarts an idle container every ten
+minutes. Each can therefore be repeated. A restore uses these paths on a volume:
+
+    restoring.RUN/source       the uploaded backup, on one pod
+    restoring.RUN/cell/ID      the directory of each new node, on that pod
+    restoring.RUN/incoming     this pod's copy, until it is verified
+    restoring.RUN/archived     exists once all previous files are in old.RUN
+    old.RUN                    the previous files, which are kept
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import tempfile
+from dataclasses import dataclass
+from typing import IO
+
+from .cell import EXEC_ALLOWANCE_S, first_object
+from .cluster import DATA_DIR, pod_name
+from .console import Failure, NotYet, one_line, say
+from .kubectl import Kubectl
+
+SHARED_MEMORY = "/dev/shm"  # the container's only other writable directory, usually of 64 MB
+HEADROOM_BYTES = 8 << 20
+EXIT_LIMIT, EXIT_IO, EXIT_INVALID = 73, 74, 78  # of lockctl
+
+IS_IDLE = """
+[ -n "$MAINTENANCE" ] && ! busybox pidof holdfastd >/dev/null ||
+  { echo "the pod is not in maintenance" >&2; exit 1; }
+"""
+
+MEASURE = f"""
+for directory in . {SHARED_MEMORY}; do busybox stat -f -c '%a %S' $directory; done
+for file in log.db* state*; do [ ! -f "$file" ] || busybox stat -c '%s 1' "$file"; done
+"""
+
+# Prints the backup's digest, and then the backup. Its file is unlinked before the transfer.
+SAVE = """
+draft=$(busybox mktemp -d "$1/.backup.XXXXXX")
+trap 'rm -rf "$draft"' EXIT
+shift
+lockctl "$@" "$draft/backup" >/dev/null
+busybox sha256sum <"$draft/backup"
+exec 3<"$draft/backup"
+rm -r "$draft"
+cat <&3
+"""
+
+UPLOAD = """
+mkdir -p "$work"
+cat >"$work/source"
+echo "$1  $work/source" | busybox sha256sum -c >&2
+"""
+
+# The rename publishes all directories at once, and fails if another run has published its own. A
+# run whose kubectl was killed may still be writing, so its draft is taken away before it is erased.
+GENERATE = """
+mkdir -p "$work"
+if [ ! -d "$work/cell" ]; then
+  for draft in "$work"/draft.*; do [ ! -d "$draft" ] || busybox mv "$draft" "$draft.stale"; done
+  rm -rf "$work"/draft.*.stale
+  draft=$(busybox mktemp -d "$work/draft.XXXXXX")
+  lockctl -o json snapshot restore "$1" --data-dir "$draft/new" --cluster "$2" >"$draft/result" ||
+    { status=$?; cat "$draft/result"; rm -rf "$draft"; exit $status; }
+  busybox mv "$draft/result" "$draft/new"
+  (cd "$draft/new" && busybox sha256sum */* >digests && busybox sync result digests .)
+  busybox mv -T "$draft/new" "$work/cell"
+  busybox sync "$work"
+fi
+rm -f "$work/source"
+busybox head -n 1 "$work/cell/result"
+cat "$work/cell/digests"
+"""
+
+RECEIVE = """
+rm -rf "$work/incoming"
+mkdir -p "$work/incoming"
+cd "$work/incoming"
+tar -x -f -
+echo "$1" | busybox sha256sum -c >&2
+"""
+
+# After `archived` exists, the files at the top can only be those of an incomplete copy.
+ARCHIVE = """
+mkdir -p "$work"
+for file in *; do
+  if [ ! -f "$file" ]; then continue
+  elif [ -e "$work/archived" ]; then rm "$file"
+  else mkdir -p "$old" && busybox mv "$file" "$old"
+  fi
+done
+[ ! -d "$old" ] || busybox sync "$old" .
+: >"$work/archived"
+echo "$namespace" >namespace
+busybox sync namespace "$work" .
+"""
+
+PLACE = """
+for file in "$work"/incoming/*; do busybox sync "$file"; busybox mv "$file" .; done
+busybox sync .
+"""
+
+# A file that doesn't belong to the copy, such as an old WAL, shows up as an additional line.
+LIST = """
+for file in *; do [ ! -f "$file" ] || busybox sha256sum "$file"; done
+"""
+
+
+class ScriptFailed(NotYet):
+    def __init__(self, pod: str, status: int, message: str) -> None:
+        super().__init__(f"{pod}: {message}")
+        self.status, self.message = status, message
+
+
+class Unusable(Failure):
+    """lockctl has rejected a backup or a data directory."""
+
+
+def digest_of(file: IO[bytes]) -> str:
+    """SHA-256 of the whole file."""
+    digest = hashlib.sha256()
+    file.seek(0)
+    while block := file.read(1 << 20):
+        digest.update(block)
+    return digest.hexdigest()
+
+
+def rewound(file: IO[bytes]) -> IO[bytes]:
+    """Also rewinds the descriptor, which kubectl inherits. seek(0) may only move in the buffer."""
+    with open(file.fileno(), "rb", buffering=0, closefd=False) as unbuffered:
+        unbuffered.seek(0)
+    return file
+
+
+def parse_digests(output: bytes) -> dict[str, str]:
+    """The lines of sha256sum, as path -> digest."""
+    lines = (line.partition("  ") for line in output.decode(errors="replace").splitlines())
+    return {path: digest for digest, _, path in lines}
+
+
+@dataclass(frozen=True)
+class Space:
+    """In bytes."""
+
+    free: int
+    free_in_memory: int
+    databases: int
+
+
+@dataclass(frozen=True)
+class Contents:
+    """What `lockctl snapshot inspect` reports."""
+
+    slot: int
+    revision: int
+    bytes: int
+
+
+class Volume:
+    def __init__(self, kubectl: Kubectl, index: int, timeout_s: float, run: str = "") -> None:
+        """`run` names the directories of one restore."""
+        self._kubectl, self._run = kubectl, run
+        self._timeout_s = timeout_s + EXEC_ALLOWANCE_S
+        self.index, self.pod = index, pod_name(index)
+        self.uploaded = f"restoring.{run}/source"
+
+    def _shell(self, script: str, *arguments: str, stdin: IO[bytes] | None = None,
+               stdout: IO[bytes] | None = None) -> bytes:
+        prologue = f"cd {DATA_DIR}; work=restoring.$1 old=old.$1 namespace=$2; shift 2"
+        done = self._kubectl.exec(self.pod, "sh", "-ec", prologue + script, "sh", self._run,
+                                  self._kubectl.namespace, *arguments, timeout_s=self._timeout_s,
+                                  stdin=stdin and rewound(stdin), stdout=stdout)
+        if done.returncode == 0:
+            for line in done.stderr.decode(errors="replace").splitlines():
+                if line.startswith("lockctl: "):  # such as the access rules that come back
+                    say(f"  {line}")
+            return done.stdout
+        error = (first_object(done.stdout or b"") or {}).get("error")
+        if error and done.returncode == EXIT_INVALID:
+            raise Unusable(error["message"])
+        raise ScriptFailed(self.pod, done.returncode,
+                           error["message"] if error else one_line(done.stderr))
+
+    # -- with or without a daemon ------------------------------------------------------------------
+
+    def space(self) -> Space:
+        lines = [line.split() for line in self._shell(MEASURE).splitlines()]
+        if len(lines) < 2:
+            raise NotYet(f"{self.pod} didn't report its free space")
+        free, free_in_memory, *files = (int(count) * int(unit) for count, unit in lines)
+        return Space(free, free_in_memory, sum(files))
+
+    def require_space(self, needed: int) -> None:
+        free = self.space().free
+        if free < needed + HEADROOM_BYTES:
+            raise Failure(f"the volume of {self.pod} has {free >> 20} MiB of free space, but needs "
+                          f"{((needed + HEADROOM_BYTES) >> 20) + 1} MiB. Expand its claim, or "
+                          f"delete the directories old.* in its {DATA_DIR}")
+
+    def inspect(self, source: str, size: int, stdin: IO[bytes] | None = None) -> Contents:
+        """lockctl verifies a temporary copy, which goes on the volume only if it must."""
+        fits_in_memory = size + HEADROOM_BYTES <= self.space().free_in_memory
+        if not fits_in_memory:
+            self.require_space(size)
+        result = first_object(self._shell(
+            '\nTMPDIR=$1 lockctl -o json snapshot inspect "$2"',
+            SHARED_MEMORY if fits_in_memory else DATA_DIR, source, stdin=stdin))
+        if result is None:
+            raise NotYet(f"lockctl printed no result in {self.pod}")
+        return Contents(int(result["slot"]), int(result["revision"]), result["bytes"])
+
+    def save_backup(self, target: IO[bytes]) -> None:
+        """lockctl verifies the backup in the pod, and the digest verifies the transfer."""
+        save = ["--timeout", f"{self._timeout_s - EXEC_ALLOWANCE_S:.0f}s", "snapshot", "save"]
+        with tempfile.TemporaryFile() as stream:
+            try:
+                self._shell(SAVE, DATA_DIR, *save, "--keep-room", stdout=stream)
+            except ScriptFailed as error:
+                if error.status not in (EXIT_LIMIT, EXIT_IO):
+                    raise
+                say(f"  the volume of {self.pod} is low on space, so trying {SHARED_MEMORY}")
+                self._shell(SAVE, SHARED_MEMORY, *save, stdout=stream)
+            stream.seek(0)
+            expected = stream.readline(100).partition(b" ")[0].decode(errors="replace")
+            target.seek(0)
+            target.truncate()
+            while block := stream.read(1 << 20):
+                target.write(block)
+        if digest_of(target) != expected:
+            raise NotYet(f"the backup from {self.pod} arrived incomplete or corrupt")
+
+    # -- in maintenance ----------------------------------------------------------------------------
+
+    def check_idle(self) -> None:
+        self._shell(IS_IDLE)
+
+    def remove_work(self) -> None:
+        self._shell("\nrm -rf restoring.*")
+
+    def has_generated(self) -> bool:
+        return self._shell('\n[ ! -d "$work/cell" ] || echo yes').strip() == b"yes"
+
+    def upload(self, backup: IO[bytes], digest: str) -> None:
+        self._shell(IS_IDLE + UPLOAD, digest, stdin=backup)
+
+    def generate(self, source: str, members: str) -> tuple[str, dict[str, str]]:
+        """Creates the new cell, unless it exists. Returns its ID and the digests of ID/FILE."""
+        result, _, digests = self._shell(IS_IDLE + GENERATE, source, members).partition(b"\n")
+        if not digests.endswith(b"\n"):
+            raise NotYet(f"the response from {self.pod} is incomplete")
+        return json.loads(result)["cell"], parse_digests(digests)
+
+    def download(self, node_id: int, target: IO[bytes]) -> None:
+        self._shell('\ntar -c -f - -C "$work/cell/$1" .', str(node_id), stdout=target)
+
+    def install(self, archive: IO[bytes], digests: dict[str, str]) -> None:
+        """The previous files are moved only after the copy has arrived intact."""
+        lines = "\n".join(f"{digest}  {name}" for name, digest in digests.items())
+        self._shell(IS_IDLE + RECEIVE + f"cd {DATA_DIR}" + ARCHIVE + PLACE, lines, stdin=archive)
+
+    def archive(self) -> None:
+        self._shell(IS_IDLE + ARCHIVE)
+
+    def has_exactly(self, digests: dict[str, str]) -> bool:
+        record = hashlib.sha256(f"{self._kubectl.namespace}\n".encode()).hexdigest()
+        return parse_digests(self._shell(IS_IDLE + LIST)) == {**digests, "namespace": record}
