@@ -68,12 +68,25 @@ spec:
       containers:
         - name: holdfastd
           image: localhost/holdfast:0.8.0
+          workingDir: /var/lib/holdfast
           # Pods count from 0, nodes from 1. Kubernetes turns $$ into $.
           args:
             - sh
             - -c
             - |
               [ -z "$MAINTENANCE" ] || exec sleep 86400
+              # A copied volume would connect to the original cell, and displace one of its voters.
+              # `read` fails if a crash or a full disk has left the line incomplete.
+              if [ ! -e namespace ] || ! read -r recorded <namespace; then
+                echo "$NAMESPACE" >namespace || echo "can't record the namespace on the volume" >&2
+              elif [ "$recorded" != "$NAMESPACE" ]; then
+                echo "this volume belongs to a cell in the namespace $recorded." \
+                  "To restore this copy as a separate cell, run" \
+                  "'kubectl holdfast recover -n $NAMESPACE --longest-ttl TTL'." \
+                  "After a deliberate move, delete the StatefulSet in $recorded, wait until its" \
+                  "pods are gone, and then run the same command. See kubernetes.md" >&2
+                exit 78
+              fi
               pod=${POD_NAME##*-}
               eval "id=\${ID_OF_POD_$pod:-}"
               if [ -z "$id" ] && ! echo "$HOLDFASTD_CLUSTER" | grep -qF "$POD_NAME."; then

@@ -27,17 +27,26 @@ def template_of(name, with_tls=False):
     return next(spec["template"] for spec in specs if "template" in spec)
 
 
-def check_config(pod, **variables):
+@pytest.fixture(name="record", autouse=True)
+def fixture_record(tmp_path, monkeypatch):
+    """Makes an empty volume the working directory. Returns the path of its namespace record."""
+    (tmp_path / "volume").mkdir()
+    monkeypatch.chdir(tmp_path / "volume")
+    return tmp_path / "volume/namespace"
+
+
+def check_config(pod, namespace="locks", prefix=(), **variables):
     """Runs a pod's start script, with a daemon that only prints its settings."""
     (container,) = template_of("statefulset.yaml")["spec"]["containers"]
-    env = pages.environment(POD_NAME=f"holdfast-{pod}", NAMESPACE="locks")
+    assert container["workingDir"] == container["volumeMounts"][0]["mountPath"]
+    env = pages.environment(POD_NAME=f"holdfast-{pod}", NAMESPACE=namespace)
     for each in container["env"]:
         if "value" in each:
             env[each["name"]] = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], each["value"])
-    script = container["args"][-1].replace("$$", "$")
+    script = container["args"][-1].replace("$$", "$").replace("exec sleep", "exec echo sleep")
     assert "exec holdfastd" in script
-    return attempt("sh", "-c", script.replace("exec holdfastd", "holdfastd --check-config"),
-                   env=env | variables)
+    script = script.replace("exec holdfastd", "holdfastd --check-config")
+    return attempt(*prefix, "sh", "-c", script, env=env | variables)
 
 
 def test_all_objects_have_the_label_and_what_is_immutable_stays_as_released():
@@ -87,6 +96,39 @@ def test_a_fourth_pod_without_an_id_names_the_missing_setting():
 def test_a_fourth_pod_in_the_bootstrap_list_needs_no_assigned_id():
     five = ",".join(f"{pod + 1}={address}" for pod, address in enumerate(ADDRESSES))
     assert tomllib.loads(check_config(3, HOLDFASTD_CLUSTER=five).stdout)["id"] == 4
+
+
+def test_a_pod_refuses_a_volume_from_another_namespace(record):
+    for _ in range(2):
+        assert check_config(0).returncode == 0
+        assert record.read_text() == "locks\n"
+    refused = check_config(0, namespace="drill")
+    assert refused.returncode == 78 and record.read_text() == "locks\n"
+    for words in ("namespace locks", "kubectl holdfast recover -n drill", "copy", "move"):
+        assert words in refused.stdout
+
+
+@pytest.mark.parametrize("content", ["other\n", ""])
+def test_maintenance_neither_checks_nor_writes_the_namespace_record(record, content):
+    record.write_text(content)
+    assert check_config(0, MAINTENANCE="true").stdout.startswith("sleep")
+    assert record.read_text() == content
+
+
+@pytest.mark.parametrize("torn", ["", "loc", "\0" * 6])
+def test_a_namespace_record_that_a_crash_left_incomplete_is_rewritten(record, torn):
+    record.write_text(torn)
+    assert check_config(0).returncode == 0
+    assert record.read_text() == "locks\n"
+
+
+@pytest.mark.needs("mounts")
+@pytest.mark.parametrize("limit", ["size=4k", "nr_inodes=2"])
+def test_a_full_volume_does_not_stop_the_start_script(limit):
+    fill = f'mount -t tmpfs -o {limit} none "$PWD"; cd "$PWD"; echo >filler; exec "$@"'
+    started = check_config(0, prefix=["unshare", "-m", "sh", "-ec", fill, "sh"])
+    assert started.returncode == 0 and "can't record the namespace" in started.stdout
+    assert "\nid = 1\n" in started.stdout
 
 
 @pytest.mark.parametrize("entrypoint", [[], ["sh", "-c", "echo unlocked"]], ids=["none", "own"])
