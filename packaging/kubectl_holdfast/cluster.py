@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from .console import Failure, NotYet
 from .kubectl import CONTAINER, Json, Kubectl
@@ -34,6 +33,11 @@ def index_after(prefix: str, name: str) -> int | None:
     return int(found[1]) if found else None
 
 
+def by_index(prefix: str, objects: list[Json]) -> list[tuple[int, Json]]:
+    pairs = ((index_after(prefix, each["metadata"]["name"]), each) for each in objects)
+    return sorted((index, each) for index, each in pairs if index is not None)
+
+
 @dataclass(frozen=True)
 class Container:
     """The daemon's container, in a pod or a pod template."""
@@ -60,10 +64,19 @@ class Container:
         return "off" if mode is None else mode
 
     @property
+    def _data_mount(self) -> Json:
+        return next((each for each in self.spec.get("volumeMounts", [])
+                     if (each["name"], each["mountPath"].rstrip("/")) == ("data", DATA_DIR)), {})
+
+    @property
     def uses_volume(self) -> bool:
-        """Whether the daemon keeps its data where the manifest mounts the volume."""
-        directory = self.variable("HOLDFASTD_DATA_DIR")
-        return directory in (None, DATA_DIR) and "--data-dir" not in self.script
+        """Whether the daemon keeps its data on the pod's claim."""
+        return (bool(self._data_mount) and "--data-dir" not in self.script
+                and self.variable("HOLDFASTD_DATA_DIR") in (None, DATA_DIR))
+
+    @property
+    def has_sub_path(self) -> bool:
+        return bool(self._data_mount.keys() & {"subPath", "subPathExpr"})
 
 
 @dataclass(frozen=True)
@@ -116,8 +129,16 @@ class Pod:
 @dataclass(frozen=True)
 class Claim:
     uid: str
-    phase: str
     is_terminating: bool
+    lacks_volume: bool  # it has lost its volume, or will get an empty one
+
+    @staticmethod
+    def of(found: Json) -> Claim:
+        phase = found.get("status", {}).get("phase")
+        has_origin = found.get("spec", {}).keys() & {"volumeName", "dataSource", "dataSourceRef",
+                                                     "selector"}
+        return Claim(found["metadata"]["uid"], "deletionTimestamp" in found["metadata"],
+                     phase == "Lost" or (phase == "Pending" and not has_origin))
 
 
 @dataclass(frozen=True)
@@ -163,19 +184,14 @@ class Cluster:
 
     # -- pods and claims ---------------------------------------------------------------------------
 
-    def _by_index(self, prefix: str, objects: list[Json]) -> list[tuple[int, Any]]:
-        pairs = ((index_after(prefix, each["metadata"]["name"]), each) for each in objects)
-        return sorted((index, each) for index, each in pairs if index is not None)
-
     def pods(self) -> dict[int, Pod]:
         found = self._kubectl.get_all("pods", "-l", f"app.kubernetes.io/name={NAME}")
-        return {index: Pod.of(each) for index, each in self._by_index(f"{NAME}-", found)}
+        return {index: Pod.of(each) for index, each in by_index(f"{NAME}-", found)}
 
     def claims(self) -> dict[int, Claim]:
         # Not by label: the StatefulSet also uses a claim that somebody else has created.
-        return {index: Claim(each["metadata"]["uid"], each.get("status", {}).get("phase", ""),
-                             "deletionTimestamp" in each["metadata"])
-                for index, each in self._by_index(f"data-{NAME}-", self._kubectl.get_all("pvc"))}
+        found = self._kubectl.get_all("pvc")
+        return {index: Claim.of(each) for index, each in by_index(f"data-{NAME}-", found)}
 
     def delete_pod(self, index: int) -> None:
         self._kubectl.delete("pod", pod_name(index))

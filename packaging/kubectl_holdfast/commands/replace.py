@@ -62,10 +62,11 @@ def why_replace(deployment: Deployment, index: int, member: Node, discard_volume
                    if node.id == member.id)
 
     def diagnose() -> str:
-        if evidence := evidence_of_loss(deployment, index, member):
-            return evidence
+        # Health comes first: a pod keeps its volume mounted after the claim has become Lost.
         if is_healthy(deployment.cell.leaders_view()):
             return ""
+        if evidence := evidence_of_loss(deployment, index, member):
+            return evidence
         pod = deployment.cluster.pods().get(index)
         raise NotYet(f"node {member.id} is unreachable, and "
                      f"{deployment.cluster.describe(index, pod)}")
@@ -87,11 +88,10 @@ def why_replace(deployment: Deployment, index: int, member: Node, discard_volume
 def evidence_of_loss(deployment: Deployment, index: int, member: Node) -> str | None:
     cluster = deployment.cluster
     claim, pod = cluster.claims().get(index), cluster.pods().get(index)
-    # A new claim is Pending until it gets its first volume.
-    if claim is None or claim.phase in ("Pending", "Lost"):
-        return f"the claim {claim_name(index)} is {claim.phase if claim else 'gone'}"
+    if claim is None or claim.lacks_volume:
+        return f"the claim {claim_name(index)} " + ("has no volume" if claim else "is gone")
     # A daemon that was pointed at another directory is empty too, beside an intact volume.
-    if pod is None or not pod.container.uses_volume:
+    if pod is None or not pod.container.uses_volume or pod.container.has_sub_path:
         return None
     if pod.is_running:
         view = deployment.cell.view_from(index)

@@ -8,6 +8,7 @@ from pathlib import Path
 from ..console import Failure, say
 from ..deployment import REPEAT_ADVICE, Deployment
 from ..plan import Plan
+from .status import NO_IDS_WARNING
 
 SCRIPT = Path(__file__).resolve().parents[2] / "update-pods.sh"
 
@@ -35,6 +36,8 @@ def plan(deployment: Deployment) -> Plan:
     if not SCRIPT.is_file():
         raise Failure(f"{SCRIPT} is missing. Keep it beside kubectl-holdfast")
     steps = Plan("The pods are updated.", notes=check_manifest(deployment))
+    if not deployment.cluster.ids_or_defaults().assigned:
+        steps.notes.append(NO_IDS_WARNING)
     steps.add(f"apply {deployment.manifest.path}", deployment.manifest.apply)
     steps.add(f"replace each pod with {SCRIPT.name}, once the cell can spare it", run_script,
               deployment)
