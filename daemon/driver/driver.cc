@@ -567,7 +567,10 @@ void Driver::add_disk_facts(DiskFacts& disk, base::Instant now) {
 }
 
 void Driver::add_facts(Facts& facts, base::Instant now) {
-  if (joiner_ != nullptr) facts.is_joining = true;
+  if (joiner_ != nullptr) {
+    facts.is_joining = true;
+    facts.is_id_in_use = joiner_->is_id_in_use();
+  }
   facts.awaited_dialler = peers_.awaited_dialler(node_.replica().leader());
   history_.complete(facts, awake_since(now), now);
   for (LinkFacts& link : facts.links) {

@@ -66,8 +66,9 @@ struct Facts {
   // It was started with --join, and has not yet applied the log up to its own addition. Until then
   // it doesn't know whether the cell has access rules.
   bool is_joining = false;
-  bool has_leader = false;  // it follows one, or is the active leader
-  base::Ballot leads_in;    // none: it isn't the active leader
+  bool is_id_in_use = false;  // while it joins: the cell already has a member with its ID
+  bool has_leader = false;    // it follows one, or is the active leader
+  base::Ballot leads_in;      // none: it isn't the active leader
   base::NodeId awaited_dialler;
   base::Duration uncommitted_for;  // on the leader: since it has proposals and none is chosen
   base::Slot applied;

@@ -136,14 +136,24 @@ std::string no_leader_text(const Facts& facts) {
                      fmt::join(missed, ", "));
 }
 
+std::string joining_advice(const Facts& facts) {
+  if (facts.is_id_in_use) {
+    return fmt::format(
+        "The cell already has a node {}. If that node has lost its data, replace it under a new "
+        "ID: see docs/membership.md or docs/kubernetes.md. Otherwise, see the node's log for the "
+        "reason.",
+        facts.self.value);
+  }
+  return fmt::format(
+      "If the node is new and the cell has access rules, run `lockctl member add {}={}` as an "
+      "administrator. Otherwise, see the node's log for the reason.",
+      facts.self.value, facts.address);
+}
+
 void judge_leader(const Facts& facts, Verdicts& out) {
   if (!facts.is_founded && facts.is_joining) {
-    out.of_node(
-        kNotFounded, "has not joined its cell yet: waiting for " + facts.waiting_for,
-        fmt::format("If the cell has access rules, run `lockctl member add {}={}` as an "
-                    "administrator. If the cell has no access rules, see the node's log for the "
-                    "reason.",
-                    facts.self.value, facts.address));
+    out.of_node(kNotFounded, "has not joined its cell yet: waiting for " + facts.waiting_for,
+                joining_advice(facts));
   } else if (!facts.is_founded) {
     out.of_node(kNotFounded,
                 "is in a cell that isn't founded yet: waiting for " + facts.waiting_for,

@@ -3,6 +3,8 @@
 #include <kj/async.h>
 #include <kj/debug.h>
 
+#include <algorithm>
+#include <deque>
 #include <optional>
 #include <utility>
 
@@ -19,6 +21,8 @@ namespace {
 constexpr auto kFirstAttempt = 3 * kj::SECONDS;
 constexpr auto kLongestAttempt = 24 * kj::SECONDS;
 constexpr auto kPause = 300 * kj::MILLISECONDS;
+// Each address may fail in its own way, so the reasons alternate.
+constexpr size_t kRememberedTroubles = 16;
 
 }  // namespace
 
@@ -35,6 +39,7 @@ struct Joiner::State {
   // `named_by`: the cell whose node named this address as its leader's; 0: the address was given.
   kj::Promise<void> ask(rpc::Address address, uint64_t named_by);
   std::string find_obstacle(wire::NodeStatus::Reader status, const rpc::Address& address) const;
+  void note_members(wire::NodeStatus::Reader status);
   kj::Promise<void> ask_to_be_added(wire::Cell::Client asked);
   void on_answer(wire::Cell::ChangeMemberResults::Reader results);
   void trouble(const std::string& text);
@@ -49,7 +54,8 @@ struct Joiner::State {
   uint64_t asked_cell = 0;             // of the node that answered last
   kj::Duration patience = kFirstAttempt;
   bool done = false;
-  std::string last_trouble;
+  std::string listed_at;  // the address of the cell's member with this ID; empty: it has none
+  std::deque<std::string> logged_troubles;
   kj::Promise<void> running = nullptr;  // last: uses all of the above
 };
 
@@ -89,9 +95,12 @@ kj::Promise<void> Joiner::State::ask(rpc::Address address, uint64_t named_by) {
                   ? "the cell's leader is at " + address.text() +
                         ", but from this machine that address reaches a node of another cell"
                   : find_obstacle(results.getStatus(), address);
-          if (obstacle.empty()) return ask_to_be_added(asked);
-          trouble(obstacle);
-          return kj::Promise<void>(kj::READY_NOW);
+          if (!obstacle.empty()) {
+            trouble(obstacle);
+            return kj::Promise<void>(kj::READY_NOW);
+          }
+          note_members(results.getStatus());
+          return ask_to_be_added(asked);
         })
         .attach(kj::mv(client));
   });
@@ -119,6 +128,14 @@ std::string Joiner::State::find_obstacle(wire::NodeStatus::Reader status,
            std::to_string(member.getId()) + "=HOST:PORT`";
   }
   return {};
+}
+
+void Joiner::State::note_members(wire::NodeStatus::Reader status) {
+  if (status.getCell() == 0) return;  // an empty node, such as this one, lists only its settings
+  listed_at.clear();
+  for (auto member : status.getMembers()) {
+    if (member.getId() == self.id.value) listed_at = member.getAddress().cStr();
+  }
 }
 
 kj::Promise<void> Joiner::State::ask_to_be_added(wire::Cell::Client asked) {
@@ -153,6 +170,12 @@ void Joiner::State::on_answer(wire::Cell::ChangeMemberResults::Reader results) {
   }
   // A5. The refusal's own words would invite a rule that makes every node an administrator.
   if (error.code == base::ErrorCode::kPermissionDenied) {
+    if (!listed_at.empty() && listed_at != self.address) {
+      return trouble("node " + std::to_string(self.id.value) + " is already a member, at " +
+                     listed_at +
+                     ". If its data was lost, replace it under a new ID. Otherwise, correct the "
+                     "address with `lockctl member update`");
+    }
     return trouble(
         "the cell has access rules, so an administrator must first run `lockctl member add " +
         std::to_string(self.id.value) + "=" + self.address + "`");
@@ -160,10 +183,11 @@ void Joiner::State::on_answer(wire::Cell::ChangeMemberResults::Reader results) {
   if (!leader) trouble(error.message);
 }
 
-// Said once, until it is something else.
+// Logs a reason unless it is one of the most recent ones.
 void Joiner::State::trouble(const std::string& text) {
-  if (text == last_trouble) return;
-  last_trouble = text;
+  if (std::ranges::count(logged_troubles, text) != 0) return;
+  if (logged_troubles.size() == kRememberedTroubles) logged_troubles.pop_front();
+  logged_troubles.push_back(text);
   log_warn("can't join the cell yet", {{"reason", text}});
 }
 
@@ -177,5 +201,9 @@ Joiner::Joiner(rpc::UvEventPort& port, Gate& gate, Self self, std::vector<rpc::A
 }
 
 Joiner::~Joiner() = default;
+
+bool Joiner::is_id_in_use() const {
+  return !state_->listed_at.empty();
+}
 
 }  // namespace holdfast::daemon

@@ -31,6 +31,9 @@ class Joiner {
          std::function<void(const base::Config&)> joined);
   ~Joiner();
 
+  // The cell, when it last responded, already had a member with this node's ID.
+  bool is_id_in_use() const;
+
  private:
   struct State;
   std::unique_ptr<State> state_;

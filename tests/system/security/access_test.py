@@ -244,3 +244,31 @@ def test_a_node_that_waits_for_member_add_says_so_and_is_not_called_open(ca):
         assert not node.logged("open_cell")
         cell.change("acl", "disable")
         cell.wait_logged(2, "open_cell")
+
+
+@pytest.mark.parametrize("has_moved", [False, True], ids=["same address", "new address"])
+def test_an_empty_member_logs_each_refusal_once_and_is_advised_to_take_a_new_id(ca, has_moved):
+    with SecuredCell(ca) as cell:
+        cell.change("acl", "set", "admin", "", "admin")
+        wait_for(lambda: cell.lockctl("acl", "enable", "--force").returncode == 0,
+                 "the leader has heard that all require TLS")
+        lost = cell.follower()
+        node = cell.nodes[lost]
+        cell.kill(lost)
+        cell.wipe(lost)
+        if has_moved:
+            node.address = f"{cell.network.address(lost)}:{cell.first_port + 4}"
+        # As on Kubernetes, the list includes the node itself, which refuses for another reason.
+        node.joins = ",".join(each.address for each in cell.nodes.values())
+        cell.start(lost)
+        cell.wait_logged(lost, "serving HTTP")
+        wait_for(lambda: cell.value(lost, "tls_handshakes_total", result="done") >= 3,
+                 "the node has asked itself three times", 60)
+        cell.wait_logged(lost, "not bootstrapped yet")
+        cell.wait_logged(lost, "is already a member")
+
+        status = json.loads(cell.lockctl("-o", "json", "status", endpoints=node.address).stdout)
+        (advice,) = (each["advice"] for each in status["findings"] if each["code"] == "not_founded")
+        assert "new ID" in advice and "member add" not in advice
+        reasons = [line["reason"] for line in node.logged("can't join the cell", since_start=True)]
+        assert len(reasons) == len(set(reasons)) and "member add" not in str(reasons)
