@@ -27,7 +27,7 @@ prepare_kubernetes() {
   dir="$(environment_dir "kubernetes-$version")"
   create_environment "$dir" coredns kubernetes-{client,node,server}="$version"
   ln -sfn "$dir" "$tools/kubernetes"
-  ! has_commit a2c2cb3 || build_released --quick a2c2cb3 >/dev/null
+  ! has_commit 8262ce8 || build_released --quick 8262ce8 >/dev/null
   cmd_image >/dev/null
 }
 

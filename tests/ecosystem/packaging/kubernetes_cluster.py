@@ -46,7 +46,7 @@ class Cluster(EngineHost):
         self.start("kube-controller-manager", *common)
         self._start_kubelet()
         self._start_services()
-        self.create(*map(self._volume, range(VOLUMES)))
+        self.create(*(self._volume(f"volume-{number}") for number in range(VOLUMES)))
         self.wait_until("kubectl", "wait", "node/engine", "--for=condition=Ready")
 
     def kubectl(self, *arguments):
@@ -61,6 +61,13 @@ class Cluster(EngineHost):
 
     def load(self, image):
         self.run("ctr", "--namespace=k8s.io", "images", "import", image)
+
+    def add_volume(self, name, claim):
+        """Adds an empty volume that only this claim can bind. Returns its directory."""
+        volume = self._volume(name)
+        volume["spec"]["claimRef"] = claim
+        self.create(volume)
+        return volume["spec"]["local"]["path"]
 
     def write(self, name, content):
         """Writes a string as it is, and any other value as JSON. Returns the path."""
@@ -140,12 +147,12 @@ class Cluster(EngineHost):
             }
             """))
 
-    def _volume(self, number):
-        path = self.directory / f"volumes/{number}"
+    def _volume(self, name):
+        path = self.directory / "volumes" / name
         (path / "lost+found").mkdir(parents=True)
         here = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["engine"]}
         affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}
         return {"apiVersion": "v1", "kind": "PersistentVolume",
-                "metadata": {"name": f"volume-{number}"},
+                "metadata": {"name": name},
                 "spec": {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "2Gi"},
                          "local": {"path": str(path)}, "nodeAffinity": affinity}}

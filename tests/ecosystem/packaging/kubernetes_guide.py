@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import shutil
+import time
 
 import yaml  # type: ignore[import]
 
@@ -14,36 +15,46 @@ PAGE = "docs/kubernetes.md"
 HOLDERS = 20
 
 
-def block(heading, index=0):
+def block(heading, index=0, page=ROOT / PAGE):
     """A code block, counted from that heading."""
-    _, rest = (ROOT / PAGE).read_text(encoding="utf-8").split(f"# {heading}\n")
+    _, rest = page.read_text(encoding="utf-8").split(f"# {heading}\n")
     return re.findall(r"^```\w+\n(.*?)^```$", rest, re.MULTILINE | re.DOTALL)[index]
 
 
-def address_of(pod):
-    return f"holdfast-{pod}.holdfast.locks.svc:7420"
+def address_of(pod, namespace="locks"):
+    return f"holdfast-{pod}.holdfast.{namespace}.svc:7420"
 
 
 class Guide:
     def __init__(self, cluster, has_tls):
         self.cluster, self.has_tls = cluster, has_tls
-        self.directory = shutil.copytree(ROOT / "packaging", cluster.directory / "packaging")
+        self.directory = cluster.directory / "packaging"
+        self.switch_to(ROOT)
         cluster.env["PATH"] = f"{build_under_test()}/bindings/cli:{cluster.env['PATH']}"
         for namespace in ("locks", "apps"):
             cluster.kubectl("create", "namespace", namespace)
             cluster.kubectl("label", "namespace", namespace,
                             "pod-security.kubernetes.io/enforce=restricted")
 
+    def switch_to(self, source):
+        """Follows the page of that source tree from now on, with its unedited manifests."""
+        self.page = source / PAGE
+        shutil.copytree(source / "packaging", self.directory, dirs_exist_ok=True)
+
     def shell(self, script, status=0):
-        definitions = block("Running on Kubernetes")
-        done = self.cluster.attempt("bash", "-ec", f"{{ {definitions} }} >/dev/null\n{script}",
-                                    cwd=self.directory, timeout=900)
-        print(script, done.stdout, sep="\n", flush=True)
+        """Runs the script after the page's definitions, and confirms every question."""
+        definitions = block("Running on Kubernetes", page=self.page)
+        begun = time.monotonic()
+        done = self.cluster.attempt(
+            "bash", "-ec", f"exec < <(yes)\n{{ {definitions} }} >/dev/null\n{script}",
+            cwd=self.directory, timeout=900)
+        print(f"$ {script}", done.stdout, f"({time.monotonic() - begun:.0f} s)", sep="\n",
+              flush=True)
         assert done.returncode == status
         return done.stdout
 
     def follow(self, heading, index=0, replacing=None):
-        script = block(heading, index)
+        script = block(heading, index, self.page)
         if replacing:
             assert replacing[0] in script
             script = script.replace(*replacing)
@@ -68,6 +79,31 @@ class Guide:
         pods = self.cluster.get("pods", "-l", "app.kubernetes.io/name=holdfast")["items"]
         return {pod["metadata"]["uid"] for pod in pods}
 
+    def claim_ids(self):
+        claims = self.cluster.get("pvc", "-l", "app.kubernetes.io/name=holdfast")["items"]
+        return {claim["metadata"]["name"]: claim["metadata"]["uid"] for claim in claims}
+
+    def check_changes_nothing(self, script, status=0):
+        """Returns the script's output."""
+        def state():
+            files = {path.name: path.read_bytes() for path in self.directory.glob("*.*")}
+            settings = {each["metadata"]["name"]: each["metadata"]["resourceVersion"]
+                        for each in self.cluster.get("configmaps,secrets")["items"]}
+            return (self.pod_ids(), self.claim_ids(), self.voters(), files, settings,
+                    self.cluster.get("statefulset/holdfast")["spec"])
+        before = state()
+        output = self.shell(script, status)
+        assert state() == before
+        return output
+
+    def check_agreement(self, voters):
+        """Each pod is the voter with the ID at its position in `voters`, and is ready."""
+        assert self.voters() == {node: address_of(pod) for pod, node in enumerate(voters)}
+        assert len(self.claim_ids()) == len(voters)
+        # lockctl can't reach a new pod while a DNS cache has its old address.
+        wait_for(lambda: "warning" not in self.shell("kubectl holdfast status"),
+                 "the status has warnings", 120, 5)
+
     def metrics(self, pod):
         return self.cluster.attempt("kubectl", "exec", f"holdfast-{pod}", "--", "wget", "-qO-",
                                     "127.0.0.1:7430/metrics").stdout
@@ -81,8 +117,11 @@ class Guide:
         for pod in pods:
             self.cluster.wait_until("kubectl", "exec", f"holdfast-{pod}", "--", "true")
 
-    def wait_for_log(self, pod, words):
-        self.cluster.wait_until("sh", "-c", f"kubectl logs holdfast-{pod} | grep '{words}'")
+    def wait_for_log(self, pod, words, namespace="locks"):
+        """Returns the lines that have these words."""
+        command = ["sh", "-c", f"kubectl logs -n {namespace} holdfast-{pod} | grep '{words}'"]
+        self.cluster.wait_until(*command)
+        return self.cluster.run(*command)
 
     def lose_volumes(self, *pods):
         before = self.pod_ids()

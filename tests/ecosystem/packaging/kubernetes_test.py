@@ -23,13 +23,14 @@ pytestmark = [
                        "as root, with apt and with micromamba, mamba or conda"),
     *engine_host.NEEDS]
 
-THREE = {pod + 1: address_of(pod) for pod in range(3)}
-FIVE = {pod + 1: address_of(pod) for pod in range(5)}
 REPLACE = "Replace a pod that lost its volume"
 RESTORE = "Restore a backup or recover from a lost majority"
-CREATE_IDS = "kubectl create configmap holdfast-ids --from-literal=ID_OF_POD_0=1"
-RELEASE_0_6 = ROOT / "build/releases/a2c2cb3-quick"  # the last one with short member names
+UNCOMMENT_TLS = "sed -i 's/#tls //' statefulset.yaml *-cronjob.yaml"
+RELEASE_0_7 = ROOT / "build/releases/8262ce8-quick"  # the last one without the plugin
+COMMIT_0_6 = "a2c2cb3"  # its manifest is the last one with short member names
+NEEDS_0_7 = pytest.mark.skipif(not RELEASE_0_7.exists(), reason="needs the git history")
 TTL_S, DNS_CACHE_S = 10, 30
+PAUSE_S = 45  # long enough for a container to restart, and for DNS caches to expire
 # The liveness probe still passes, because nobody restarts the pod of a dead machine.
 ALL_BUT_PROBES = ["tcp sport 7420", "tcp dport 7420"]
 
@@ -49,6 +50,11 @@ def update(guide):
     assert not before & guide.pod_ids()
 
 
+def wait_until_ready(guide, pods):
+    guide.cluster.kubectl("wait", "statefulset/holdfast", "--timeout=5m",
+                          f"--for=jsonpath={{.status.readyReplicas}}={pods}")
+
+
 def evict(cluster, pod):
     eviction = cluster.write("eviction.json", {"apiVersion": "policy/v1", "kind": "Eviction",
                                                "metadata": {"name": pod}})
@@ -56,11 +62,15 @@ def evict(cluster, pod):
                        f"--raw=/api/v1/namespaces/locks/pods/{pod}/eviction")
 
 
+def daemon_of(cluster, pod):
+    """Its process ID on the cluster's host."""
+    return int(cluster.run("pgrep", "-f", f"^holdfastd .*--name {pod}"))
+
+
 @contextlib.contextmanager
 def dropping(cluster, pod, matches):
     """Drops the packets of a pod that match any of the nft expressions."""
-    pid = cluster.run("pgrep", "-f", f"^holdfastd .*--name {pod}").strip()
-    nft = ["nsenter", "--net", f"--target={pid}", "nft"]
+    nft = ["nsenter", "--net", f"--target={daemon_of(cluster, pod)}", "nft"]
     rules = "".join(f"{match} drop; " for match in matches)
     chains = "".join(f"chain {hook} {{ type filter hook {hook} priority 0; {rules} }}; "
                      for hook in ("input", "output"))
@@ -76,8 +86,9 @@ def check_http(guide, *addresses):
                     f"{url}://{address}/v1/whoami")
 
 
-def test_holders_survive_an_eviction_a_dead_pod_an_update_and_resizing(guide):
+def test_holders_survive_an_eviction_a_dead_pod_and_updates(guide):
     guide.deploy()
+    guide.check_changes_nothing("kubectl holdfast install")
     endpoints = guide.shell(block("Connect clients") + "printf %s $HOLDFAST_ENDPOINTS").split(",")
     assert endpoints == list(guide.voters().values())
     with guide.holders():
@@ -87,12 +98,28 @@ def test_holders_survive_an_eviction_a_dead_pod_an_update_and_resizing(guide):
         evict(guide.cluster, guide.leader())
         update(guide)
         guide.follow("Scaling")
-        assert guide.voters() == FIVE
         update(guide)
-        guide.shell("ctl leader transfer 5")
-        guide.follow("Scaling", 1)
-        assert guide.voters() == THREE
+        guide.check_agreement([1, 2, 3, 4, 5])
         time.sleep(TTL_S)  # a holder that can no longer renew would lose its lock by then
+
+
+def test_shrinking_after_a_second_growth_removes_the_current_members(guide):
+    guide.deploy()
+    claims = guide.claim_ids()
+    with guide.holders():
+        for added in ([4, 5], [6, 7]):
+            guide.follow("Scaling")
+            guide.check_agreement([1, 2, 3, *added])
+            guide.check_changes_nothing("kubectl holdfast scale 5")
+            guide.check_changes_nothing("kubectl holdfast scale 3 --dry-run")
+            guide.check_changes_nothing("kubectl holdfast scale 3 <<<n", status=1)
+            guide.shell(f"ctl leader transfer {added[-1]}; kubectl holdfast scale 3")
+            guide.check_agreement([1, 2, 3])
+            assert guide.claim_ids() == claims
+            guide.check_changes_nothing("kubectl holdfast scale 3")
+        # With five members on three pods, this would stop the cell.
+        evict(guide.cluster, guide.leader())
+        time.sleep(TTL_S)
 
 
 def test_an_update_stops_before_it_costs_the_quorum_and_repairs_a_broken_pod(guide):
@@ -103,18 +130,63 @@ def test_an_update_stops_before_it_costs_the_quorum_and_repairs_a_broken_pod(gui
         before = guide.pod_ids()
         other_ip = guide.cluster.get("pod", other)["status"]["podIP"]
         with dropping(guide.cluster, one, [f"ip saddr {other_ip}"]):
-            guide.shell("ATTEMPTS=10 ./update-pods.sh --namespace locks", status=1)
-            guide.shell("ready 3")
+            guide.shell("kubectl holdfast update --timeout 10s", status=1)
+            wait_until_ready(guide, 3)
         assert guide.pod_ids() == before
 
         # With the first setting the daemon exits. With the second, it runs outside the cell.
         for setting in ("HEARTBEAT=soon", "DATA_DIR=/dev/shm/empty"):
             guide.shell(f"kubectl set env statefulset/holdfast HOLDFASTD_{setting}")
             before = guide.pod_ids()
-            guide.shell("ATTEMPTS=30 ./update-pods.sh", status=1)
-            assert len(before - guide.pod_ids()) == 1
+            guide.shell("kubectl holdfast update --timeout 30s", status=1)
+            (broken,) = (pod["metadata"]["name"] for pod in guide.cluster.get("pods")["items"]
+                         if pod["metadata"]["uid"] not in before)
+            # Its volume is intact, whatever its daemon reports.
+            claims = guide.claim_ids()
+            guide.shell(f"kubectl holdfast replace {broken} --yes --timeout 10s", status=1)
+            assert guide.claim_ids() == claims
             guide.shell(f"kubectl set env statefulset/holdfast HOLDFASTD_{setting.split('=')[0]}-")
         update(guide)
+
+
+def pausing(guide, command, *patterns):
+    """A script in which the first call of kubectl that matches each shell pattern is delayed."""
+    cases = "".join(f"{pattern}) ! mkdir paused-{index} 2>/dev/null || sleep {PAUSE_S} ;; "
+                    for index, pattern in enumerate(patterns))
+    wrapper = guide.cluster.write(
+        "slow/kubectl", f'#!/bin/sh\ncase "$*" in {cases}esac\nexec {PROGRAMS}/kubectl "$@"\n')
+    wrapper.chmod(0o755)
+    return f"PATH={wrapper.parent}:$PATH {command}; rmdir " + " ".join(
+        f"paused-{index}" for index in range(len(patterns)))
+
+
+def test_a_pod_is_replaced_only_if_it_lost_its_volume_and_however_slowly(guide):
+    guide.deploy()
+    with guide.holders():
+        guide.check_changes_nothing("kubectl holdfast replace holdfast-1 --discard-volume")
+
+        guide.lose_volumes(1)
+        guide.cluster.wait_until("sh", "-c", "kubectl exec holdfast-0 -- lockctl members | "
+                                 "grep '^2 .* founding'")
+        guide.wait_for_log(1, "another disk")
+        advice = guide.shell("ctl status || true")
+        assert "new ID" in advice and "member add" not in advice
+        # Kubernetes restarts the removed node's container during the first pause, and the new node
+        # could join during the second.
+        guide.shell(pausing(guide, block(REPLACE).strip(), "*' delete pvc '*", "*' promote '*"))
+        guide.check_agreement([1, 4, 3])
+        guide.check_changes_nothing(block(REPLACE))
+
+        # The volume is intact, but the pod can't be scheduled, as if its machine were dead.
+        before = guide.pod_ids()
+        guide.shell("kubectl cordon engine; kubectl delete pod holdfast-2 --wait=false")
+        wait_for(lambda: guide.pod_ids() - before, "no new pod", 180, 1)
+        refusal = guide.check_changes_nothing(
+            "kubectl holdfast replace holdfast-2 --yes --timeout 10s", status=1)
+        assert "--discard-volume" in refusal
+        guide.shell("kubectl holdfast replace holdfast-2 --discard-volume --timeout 20s", status=1)
+        guide.shell("kubectl uncordon engine; kubectl holdfast replace holdfast-2")
+        guide.check_agreement([1, 4, 5])
 
 
 def check_scraping(cluster):
@@ -127,28 +199,25 @@ def check_scraping(cluster):
              "Prometheus doesn't scrape three pods", 120, 1)
 
 
-def enter_maintenance(guide, pods=3):
-    guide.follow(RESTORE)
-    guide.shell("kubectl apply -f statefulset.yaml")
-    guide.wait_until_running(*range(pods))
-
-
-def restore(guide, source):
-    guide.follow(RESTORE, 3, replacing=("cell.hf", source))
-    assert guide.voters() == THREE
+def restore(guide, index=0):
+    """Runs the page's `restore` or `recover`. Returns the value of the key `stage`."""
+    begun = time.monotonic()
+    guide.follow(RESTORE, index, replacing=("1m", f"{TTL_S}s"))
+    assert time.monotonic() - begun > TTL_S
+    assert guide.voters() == {pod + 1: address_of(pod) for pod in range(3)}
     return guide.shell("ctl key get stage").strip()
 
 
 def check_that_mistakes_destroy_nothing(guide):
-    def state():
-        return (guide.pod_ids(), (guide.directory / "cell.hf").read_bytes(),
-                guide.cluster.get("secrets")["items"])
-    before = state()
-    guide.shell(block(REPLACE), status=1)  # for the second time
-    guide.shell("ctl() { false; }\n" + block("Back up the cell"), status=1)
+    backup = (guide.directory / "cell.hf").read_bytes()
+    (guide.directory / "torn.hf").write_bytes(backup[:len(backup) // 2])
+    guide.check_changes_nothing("kubectl holdfast restore torn.hf --longest-ttl 1s", status=1)
+    guide.check_changes_nothing("kubectl holdfast restore cell.hf", status=2)
+    guide.check_changes_nothing(block(RESTORE, 1), status=1)  # the cell has a leader
+    guide.check_changes_nothing("kubectl holdfast backup cell.hf -n apps", status=1)
     if guide.has_tls:
-        guide.shell(f"mkdir no-ca; cd no-ca; set +e\n{block('Enable TLS')}[ $? != 0 ]")
-    assert state() == before
+        guide.check_changes_nothing(
+            f"mkdir no-ca; cd no-ca; set +e\n{block('Enable TLS')}[ $? != 0 ]")
 
 
 def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
@@ -161,17 +230,10 @@ def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
     guide.run_job("locks", "holdfast-backup")
     (backup,) = guide.cluster.directory.glob("volumes/*/cell-???.hf")
 
-    guide.lose_volumes(1)
-    guide.wait_for_log(1, "another disk")
-    guide.follow(REPLACE)
-    assert set(guide.voters()) == {1, 3, 6}
     check_that_mistakes_destroy_nothing(guide)
     guide.shell("ctl key put stage later")
-    guide.shell(block(RESTORE, 3), status=1)  # the daemons run
-    guide.shell("rm -r new")
-
-    enter_maintenance(guide)
-    assert restore(guide, "cell.hf") == "saved"
+    assert restore(guide) == "saved"
+    guide.shell("kubectl exec holdfast-2 -- sh -c 'ls old.*/log.db'")
 
     guide.follow("Delete the cell")
     guide.follow("Deploy a cell")
@@ -180,9 +242,7 @@ def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
     # Only the CronJob's volume is left.
     guide.follow("Delete the cell")
     guide.follow("Back up the cell", 2, replacing=("cell-Mon.hf", backup.name))
-    guide.shell(f"{CREATE_IDS}; kubectl apply -f statefulset.yaml")
-    enter_maintenance(guide)
-    assert restore(guide, "cell.hf") == "saved"
+    assert restore(guide) == "saved"
 
 
 def test_a_lost_majority_bootstraps_no_second_cell_and_is_recovered(guide):
@@ -196,49 +256,153 @@ def test_a_lost_majority_bootstraps_no_second_cell_and_is_recovered(guide):
         guide.wait_until_running(0, 1, 2)
         time.sleep(DNS_CACHE_S + 10)
         assert all('code="not_founded"' in guide.metrics(pod) for pod in range(3))
-    enter_maintenance(guide, pods=5)
-    assert "SLOT" in guide.follow(RESTORE, 1, replacing=("holdfast-0", "holdfast-4"))
-    guide.follow(RESTORE, 2, replacing=("holdfast-0", "holdfast-4"))
-    assert restore(guide, "survivor") == "latest"
+    claims = guide.claim_ids()
+    for command in ("status", "install", "replace holdfast-0 --discard-volume", "scale 3"):
+        guide.shell(f"kubectl holdfast {command} --timeout 5s", status=1)
+    assert restore(guide, 1) == "latest"
+    guide.follow("Scaling")
+    guide.check_agreement([1, 2, 3, 4, 5])
+    assert guide.claim_ids() == claims
 
 
-def deploy_release_0_6(guide):
-    """With that release's image, manifest and certificate."""
-    installed, build = guide.cluster.directory / "installed", RELEASE_0_6 / "build"
+def copy_namespace(guide, target):
+    """Like a restore of volume snapshots and objects under another namespace's name."""
+    cluster = guide.cluster
+    cluster.kubectl("create", "namespace", target)
+    for index in range(3):
+        name = f"data-holdfast-{index}"
+        spec = cluster.get("pvc", name)["spec"]
+        original = cluster.get("pv", spec["volumeName"])["spec"]["local"]["path"]
+        copy = cluster.add_volume(f"copy-{index}", claim={"namespace": target, "name": name})
+        daemon = daemon_of(cluster, f"holdfast-{index}")
+        cluster.run("sh", "-c", f"kill -STOP {daemon}; cp -aT {original} {copy}; "
+                    f"status=$?; kill -CONT {daemon}; exit $status")
+        cluster.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim",
+                        "metadata": {"namespace": target, "name": name},
+                        "spec": spec | {"volumeName": f"copy-{index}"}})
+    for each in cluster.get("configmaps,secrets")["items"]:
+        if each["metadata"]["name"].startswith("holdfast"):
+            cluster.create(each | {"metadata": {"namespace": target,
+                                                "name": each["metadata"]["name"]}})
+    guide.shell(f"kubectl apply -n {target} -f statefulset.yaml")
+
+
+def test_a_copied_namespace_displaces_no_voter_and_becomes_a_separate_cell(guide):
+    guide.deploy()
+    guide.shell("ctl key put stage copied")
+    with guide.holders():
+        copy_namespace(guide, "drill")
+        (refusal,) = {guide.wait_for_log(pod, "namespace locks", "drill") for pod in range(3)}
+        before = guide.pod_ids()
+        evict(guide.cluster, "holdfast-2")
+        wait_for(lambda: guide.pod_ids() - before, "no new pod", 180, 1)
+        guide.check_agreement([1, 2, 3])
+
+        (advice,) = re.findall("'(kubectl .*) TTL'", refusal)
+        guide.shell(f"ctl key put stage later; {advice} 1s")
+        in_copy = "kubectl exec -n drill holdfast-0 -- lockctl --timeout 1m"
+        assert guide.shell(f"{in_copy} key get stage").strip() == "copied"
+        members = json.loads(guide.shell(f"{in_copy} -o json members 2>/dev/null"))["members"]
+        assert [each["address"] for each in members] == [address_of(n, "drill") for n in range(3)]
+        guide.check_agreement([1, 2, 3])
+        assert guide.shell("ctl key get stage").strip() == "later"
+        time.sleep(TTL_S)
+
+
+def load_image_of_0_7(cluster):
+    installed, build = cluster.directory / "installed", RELEASE_0_7 / "build"
     run("install", "--strip", "-Dt", installed / "bin", build / "daemon/holdfastd",
         build / "bindings/cli/lockctl", build / "bindings/cpp/libholdfast.so.1")
-    run(PYTHON, "-B", RELEASE_0_6 / "packaging/make_image.py", installed, installed / "image.tar")
-    guide.cluster.load(installed / "image.tar")
-    manifest = (RELEASE_0_6 / "packaging/statefulset.yaml").read_text(encoding="utf-8")
+    run(PYTHON, "-B", RELEASE_0_7 / "packaging/make_image.py", installed, installed / "image.tar")
+    cluster.load(installed / "image.tar")
+
+
+def deploy_0_7_and_change_it_by_its_page(guide):
+    """Leaves the nodes 1, 6 and 3, and stale entries for the removed 4 and 5 in holdfast-ids."""
+    load_image_of_0_7(guide.cluster)
+    guide.switch_to(RELEASE_0_7)
+    guide.deploy()
+    guide.follow("Scaling")
+    guide.follow("Scaling", 1)
+    guide.lose_volumes(1)
+    guide.wait_for_log(1, "another disk")
+    # That page's check rejects a pod whose new address has reached the DNS cache.
+    guide.follow(REPLACE, replacing=("ctl members | grep", "#"))
+    wait_until_ready(guide, 3)
+    guide.shell("mv statefulset.yaml old.yaml")
+    guide.switch_to(ROOT)
+
+
+@NEEDS_0_7
+def test_the_plugin_takes_over_a_cell_of_0_7_and_upgrades_it(guide):
+    deploy_0_7_and_change_it_by_its_page(guide)
+    guide.check_agreement([1, 6, 3])
+    guide.check_changes_nothing("kubectl holdfast install")
     if guide.has_tls:
-        (names,) = re.findall(r"cert node (.*)", (RELEASE_0_6 / PAGE).read_text(encoding="utf-8"))
+        assert "TLS" in guide.check_changes_nothing("kubectl holdfast update", status=1)
+        guide.shell(UNCOMMENT_TLS)
+    with guide.holders():
+        guide.shell("kubectl holdfast scale 5 -f old.yaml")
+        guide.lose_volumes(2)
+        guide.shell("kubectl holdfast replace holdfast-2")
+        guide.check_agreement([1, 6, 9, 7, 8])
+        assert "replicas" in guide.check_changes_nothing("kubectl holdfast update", status=1)
+        guide.shell("kubectl holdfast scale 3")
+        update(guide)
+        guide.check_agreement([1, 6, 9])
+        assert guide.shell("kubectl exec holdfast-1 -- cat namespace") == "locks\n"
+
+
+@NEEDS_0_7
+def test_a_cell_of_0_7_is_restored_and_recovered_with_its_own_image(guide):
+    load_image_of_0_7(guide.cluster)
+    guide.switch_to(RELEASE_0_7)
+    guide.deploy()
+    guide.switch_to(ROOT)
+    guide.shell("ctl key put stage saved")
+    guide.follow("Back up the cell")
+    guide.shell("ctl key put stage later")
+    assert restore(guide) == "saved"
+    guide.shell("ctl leader transfer 3; ctl key put stage latest")
+    guide.lose_volumes(0, 1)
+    assert restore(guide, 1) == "latest"
+    assert "0.7.0" in guide.shell("kubectl exec holdfast-0 -- holdfastd --version")
+
+
+def deploy_with_short_names(guide):
+    """With the manifest and the certificate of 0.6.0, and the image of 0.7.0."""
+    def file_of_0_6(path):
+        return run("git", "-C", ROOT, "show", f"{COMMIT_0_6}:{path}")
+    load_image_of_0_7(guide.cluster)
+    manifest = file_of_0_6("packaging/statefulset.yaml").replace(":0.6.0", ":0.7.0")
+    if guide.has_tls:
+        (names,) = re.findall(r"cert node (.*)", file_of_0_6(PAGE))
         guide.shell(re.sub(r"(?<=cert node ).*", names.replace("default", "locks"),
                            block("Enable TLS")))
         manifest = manifest.replace(" #tls ", " ")
-    guide.shell(f"kubectl apply -f {guide.cluster.write('old.yaml', manifest)}; ready 3")
+    guide.shell(f"kubectl apply -f {guide.cluster.write('old.yaml', manifest)}")
+    wait_until_ready(guide, 3)
     guide.enable_access_rules()
 
 
-@pytest.mark.skipif(not RELEASE_0_6.exists(), reason="needs the git history")
-def test_a_cell_of_0_6_takes_the_manifest_also_with_lost_volumes(guide):
-    deploy_release_0_6(guide)
+@NEEDS_0_7
+def test_a_cell_with_short_names_takes_the_manifest_also_with_lost_volumes(guide):
+    deploy_with_short_names(guide)
     short = guide.voters()
     with guide.holders():
         # The empty pod has the new list of members, while the other two still have the old one.
         guide.shell("kubectl apply -f statefulset.yaml")
         guide.lose_volumes(1)
         guide.wait_for_log(1, "lost or wiped")
-        guide.shell(CREATE_IDS)
         guide.follow(REPLACE)
         update(guide)
-        assert guide.voters() == {1: short[1], 3: short[3], 6: address_of(1)}
+        assert guide.voters() == {1: short[1], 3: short[3], 4: address_of(1)}
         guide.shell("ctl status --check")
 
         guide.lose_volumes(2)
-        guide.wait_for_log(2, "lockctl member")
-        guide.follow(REPLACE, replacing=("pod=1 old=2 new=6", "pod=2 old=3 new=7"))
-        guide.follow("Members with short names")
-        assert guide.voters() == {1: address_of(0), 6: address_of(1), 7: address_of(2)}
+        guide.wait_for_log(2, "is already a member")
+        guide.follow(REPLACE, replacing=("holdfast-1", "holdfast-2"))
+        guide.shell(block("Members with short names", page=ROOT / "docs/known-limitations.md"))
+        guide.check_agreement([1, 4, 5])
         check_http(guide, short[1], short[2])
-        guide.shell("ready 3")
         time.sleep(TTL_S)

@@ -165,7 +165,7 @@ def test_a_backup_is_restored(machines):
                                            ("kubernetes.md", "## Restore a backup")])
 def test_commands_that_start_a_restored_cell_follow_an_unconditional_warning(page, heading):
     section = (ROOT / "docs" / page).read_text(encoding="utf-8").split(heading)[1]
-    before = " ".join(section.partition("lockctl snapshot restore")[0].split())
+    before = " ".join(re.split("(?:lockctl snapshot|kubectl holdfast) restore", section)[0].split())
     (warning,) = (bold for bold in before.split("**")[1::2] if "longest TTL" in bold)
     assert "since the last" in warning and "if" not in warning.lower().split()
 
