@@ -5,6 +5,7 @@ There lockctl uses the daemon's unix socket, which needs no certificate and no a
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 from collections.abc import Iterator
@@ -30,12 +31,17 @@ class Refused(Failure):
         self.error = error
 
 
-def first_object(output: bytes) -> Json | None:
-    """A status without a leader is followed by a second line, with the error."""
-    try:
-        return dict(json.loads(output.partition(b"\n")[0]))
-    except (ValueError, TypeError):
-        return None
+def find_object(output: bytes) -> Json | None:
+    """lockctl's result on stdout, or its error on stderr, among warnings and kubectl's words."""
+    for line in output.splitlines():
+        if line.startswith(b"{"):
+            with contextlib.suppress(ValueError):
+                return dict(json.loads(line))
+    return None
+
+
+def find_error(stderr: bytes) -> Json | None:
+    return (find_object(stderr) or {}).get("error")
 
 
 @dataclass(frozen=True)
@@ -116,14 +122,13 @@ class Cell:
         done = self._kubectl.exec(pod_name(index), "lockctl", "-o", "json", "--timeout",
                                   f"{timeout_s}s", *arguments,
                                   timeout_s=timeout_s + EXEC_ALLOWANCE_S)
-        result = first_object(done.stdout)
-        if result is None:
-            raise NotYet(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
-        if "error" not in result:
+        # `members` prints its result even if it then fails because it has found two cells.
+        if result := find_object(done.stdout):
             return result
-        if done.returncode in PERMANENT_ERRORS:
-            raise Refused(result["error"])
-        raise NotYet(result["error"]["message"])
+        error = find_error(done.stderr)
+        if error is None:
+            raise NotYet(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
+        raise Refused(error) if done.returncode in PERMANENT_ERRORS else NotYet(error["message"])
 
     # -- queries -----------------------------------------------------------------------------------
 

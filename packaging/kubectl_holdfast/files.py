@@ -5,23 +5,21 @@ import os
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO
 
 from .console import Failure
 
 
 @contextlib.contextmanager
-def replacing(path: Path) -> Iterator[IO[bytes]]:
-    """Yields a file of mode 600. If the block succeeds, it replaces the file behind `path`."""
+def replacing(path: Path) -> Iterator[Path]:
+    """Yields a draft of mode 600. If the block succeeds, it replaces the file behind `path`."""
     target = Path(os.path.realpath(path))
     descriptor, draft = tempfile.mkstemp(dir=target.parent, prefix=f".{target.name}.")
     try:
-        with open(descriptor, "w+b") as file:
-            yield file
-            file.flush()
-            os.fsync(descriptor)
+        yield Path(draft)
+        os.fsync(descriptor)
         os.replace(draft, target)
     finally:
+        os.close(descriptor)
         Path(draft).unlink(missing_ok=True)
 
 

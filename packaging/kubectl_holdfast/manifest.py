@@ -59,9 +59,9 @@ class Manifest:
 
     def set_replicas(self, replicas: int) -> None:
         line, old = self._find_replicas(), self.path.stat()
-        with replacing(self.path) as file:
-            file.write(b"%s%d%s" % (line.string[:line.start(1)], replicas,
-                                    line.string[line.end(1):]))
+        before, after = line.string[:line.start(1)], line.string[line.end(1):]
+        with replacing(self.path) as draft:
+            draft.write_bytes(before + str(replicas).encode() + after)
             with contextlib.suppress(PermissionError):  # only root can give a file away
-                os.fchown(file.fileno(), old.st_uid, old.st_gid)
-            os.fchmod(file.fileno(), stat.S_IMODE(old.st_mode))
+                os.chown(draft, old.st_uid, old.st_gid)
+            draft.chmod(stat.S_IMODE(old.st_mode))

@@ -14,11 +14,12 @@ from __future__ import annotations
 
 import hashlib
 import json
-import tempfile
+import math
+import os
 from dataclasses import dataclass
 from typing import IO
 
-from .cell import EXEC_ALLOWANCE_S, first_object
+from .cell import EXEC_ALLOWANCE_S, find_error, find_object
 from .cluster import DATA_DIR, pod_name
 from .console import Failure, NotYet, one_line, say
 from .kubectl import Kubectl
@@ -26,10 +27,12 @@ from .kubectl import Kubectl
 SHARED_MEMORY = "/dev/shm"  # the container's only other writable directory, usually of 64 MB
 HEADROOM_BYTES = 8 << 20
 EXIT_LIMIT, EXIT_IO, EXIT_INVALID = 73, 74, 78  # of lockctl
+EXIT_NOT_IDLE = 3
+DIGEST_LENGTH = 64
 
-IS_IDLE = """
+IS_IDLE = f"""
 [ -n "$MAINTENANCE" ] && ! busybox pidof holdfastd >/dev/null ||
-  { echo "the pod is not in maintenance" >&2; exit 1; }
+  {{ echo "the pod is not in maintenance" >&2; exit {EXIT_NOT_IDLE}; }}
 """
 
 MEASURE = f"""
@@ -37,16 +40,17 @@ for directory in . {SHARED_MEMORY}; do busybox stat -f -c '%a %S' $directory; do
 for file in log.db* state*; do [ ! -f "$file" ] || busybox stat -c '%s 1' "$file"; done
 """
 
-# Prints the backup's digest, and then the backup. Its file is unlinked before the transfer.
+# Prints the backup, followed by its digest. Its file is unlinked before the transfer.
 SAVE = """
 draft=$(busybox mktemp -d "$1/.backup.XXXXXX")
 trap 'rm -rf "$draft"' EXIT
 shift
-lockctl "$@" "$draft/backup" >/dev/null
-busybox sha256sum <"$draft/backup"
+lockctl -o json "$@" "$draft/backup" >/dev/null
+digest=$(busybox sha256sum <"$draft/backup")
 exec 3<"$draft/backup"
 rm -r "$draft"
 cat <&3
+echo -n "${digest%% *}"
 """
 
 UPLOAD = """
@@ -64,7 +68,7 @@ if [ ! -d "$work/cell" ]; then
   rm -rf "$work"/draft.*.stale
   draft=$(busybox mktemp -d "$work/draft.XXXXXX")
   lockctl -o json snapshot restore "$1" --data-dir "$draft/new" --cluster "$2" >"$draft/result" ||
-    { status=$?; cat "$draft/result"; rm -rf "$draft"; exit $status; }
+    { status=$?; rm -rf "$draft"; exit $status; }
   busybox mv "$draft/result" "$draft/new"
   (cd "$draft/new" && busybox sha256sum */* >digests && busybox sync result digests .)
   busybox mv -T "$draft/new" "$work/cell"
@@ -112,7 +116,7 @@ for file in *; do [ ! -f "$file" ] || busybox sha256sum "$file"; done
 class ScriptFailed(NotYet):
     def __init__(self, pod: str, status: int, message: str) -> None:
         super().__init__(f"{pod}: {message}")
-        self.status, self.message = status, message
+        self.status = status
 
 
 class Unusable(Failure):
@@ -126,13 +130,6 @@ def digest_of(file: IO[bytes]) -> str:
     while block := file.read(1 << 20):
         digest.update(block)
     return digest.hexdigest()
-
-
-def rewound(file: IO[bytes]) -> IO[bytes]:
-    """Also rewinds the descriptor, which kubectl inherits. seek(0) may only move in the buffer."""
-    with open(file.fileno(), "rb", buffering=0, closefd=False) as unbuffered:
-        unbuffered.seek(0)
-    return file
 
 
 def parse_digests(output: bytes) -> dict[str, str]:
@@ -162,23 +159,28 @@ class Contents:
 class Volume:
     def __init__(self, kubectl: Kubectl, index: int, timeout_s: float, run: str = "") -> None:
         """`run` names the directories of one restore."""
-        self._kubectl, self._run = kubectl, run
-        self._timeout_s = timeout_s + EXEC_ALLOWANCE_S
+        self._kubectl, self._run, self._timeout_s = kubectl, run, timeout_s
         self.index, self.pod = index, pod_name(index)
         self.uploaded = f"restoring.{run}/source"
 
     def _shell(self, script: str, *arguments: str, stdin: IO[bytes] | None = None,
                stdout: IO[bytes] | None = None) -> bytes:
+        """The files must be unbuffered, because kubectl shares their position."""
+        if stdin:
+            stdin.seek(0)
+        if stdout:
+            stdout.seek(0)
+            stdout.truncate()
         prologue = f"cd {DATA_DIR}; work=restoring.$1 old=old.$1 namespace=$2; shift 2"
         done = self._kubectl.exec(self.pod, "sh", "-ec", prologue + script, "sh", self._run,
-                                  self._kubectl.namespace, *arguments, timeout_s=self._timeout_s,
-                                  stdin=stdin and rewound(stdin), stdout=stdout)
+                                  self._kubectl.namespace, *arguments, stdin=stdin, stdout=stdout,
+                                  timeout_s=self._timeout_s + EXEC_ALLOWANCE_S)
         if done.returncode == 0:
             for line in done.stderr.decode(errors="replace").splitlines():
                 if line.startswith("lockctl: "):  # such as the access rules that come back
                     say(f"  {line}")
             return done.stdout
-        error = (first_object(done.stdout or b"") or {}).get("error")
+        error = find_error(done.stderr)
         if error and done.returncode == EXIT_INVALID:
             raise Unusable(error["message"])
         raise ScriptFailed(self.pod, done.returncode,
@@ -205,7 +207,7 @@ class Volume:
         fits_in_memory = size + HEADROOM_BYTES <= self.space().free_in_memory
         if not fits_in_memory:
             self.require_space(size)
-        result = first_object(self._shell(
+        result = find_object(self._shell(
             '\nTMPDIR=$1 lockctl -o json snapshot inspect "$2"',
             SHARED_MEMORY if fits_in_memory else DATA_DIR, source, stdin=stdin))
         if result is None:
@@ -214,28 +216,31 @@ class Volume:
 
     def save_backup(self, target: IO[bytes]) -> None:
         """lockctl verifies the backup in the pod, and the digest verifies the transfer."""
-        save = ["--timeout", f"{self._timeout_s - EXEC_ALLOWANCE_S:.0f}s", "snapshot", "save"]
-        with tempfile.TemporaryFile() as stream:
-            try:
-                self._shell(SAVE, DATA_DIR, *save, "--keep-room", stdout=stream)
-            except ScriptFailed as error:
-                if error.status not in (EXIT_LIMIT, EXIT_IO):
-                    raise
-                say(f"  the volume of {self.pod} is low on space, so trying {SHARED_MEMORY}")
-                self._shell(SAVE, SHARED_MEMORY, *save, stdout=stream)
-            stream.seek(0)
-            expected = stream.readline(100).partition(b" ")[0].decode(errors="replace")
-            target.seek(0)
-            target.truncate()
-            while block := stream.read(1 << 20):
-                target.write(block)
+        save = ["--timeout", f"{math.ceil(self._timeout_s)}s", "snapshot", "save"]
+        try:
+            self._shell(SAVE, DATA_DIR, *save, "--keep-room", stdout=target)
+        except ScriptFailed as error:
+            if error.status not in (EXIT_LIMIT, EXIT_IO):
+                raise
+            say(f"  the volume of {self.pod} is full or failing, so trying {SHARED_MEMORY}")
+            self._shell(SAVE, SHARED_MEMORY, *save, stdout=target)
+        size = target.seek(max(0, target.seek(0, os.SEEK_END) - DIGEST_LENGTH))
+        expected = target.read().decode(errors="replace")
+        target.truncate(size)
         if digest_of(target) != expected:
             raise NotYet(f"the backup from {self.pod} arrived incomplete or corrupt")
 
     # -- in maintenance ----------------------------------------------------------------------------
 
-    def check_idle(self) -> None:
-        self._shell(IS_IDLE)
+    def is_idle(self) -> bool:
+        """Whether the container was started with MAINTENANCE, and has no daemon."""
+        try:
+            self._shell(IS_IDLE)
+        except ScriptFailed as error:
+            if error.status != EXIT_NOT_IDLE:
+                raise
+            return False
+        return True
 
     def remove_work(self) -> None:
         self._shell("\nrm -rf restoring.*")

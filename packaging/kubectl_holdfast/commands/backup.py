@@ -27,10 +27,10 @@ def save(deployment: Deployment, path: Path) -> None:
         return [view.pod for view in sorted(views, key=lambda view: view.own == view.leader)]
 
     members = deployment.settle("a leader", find_members, "See `kubectl holdfast status`.")
-    with replacing(path) as draft:
+    with replacing(path) as draft, draft.open("r+b", buffering=0) as file:
         for index in members:
             try:
-                return Volume(deployment.kubectl, index, deployment.timeout_s).save_backup(draft)
+                return Volume(deployment.kubectl, index, deployment.timeout_s).save_backup(file)
             except NotYet as error:
                 say(f"  {error}")
         raise Failure(f"no pod could save a backup, so {path} is unchanged. A large backup needs "

@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 
-from ..cluster import FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, pod_name
+from ..cluster import FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, Pod, pod_name
 from ..console import Failure, NotYet, say
 from ..deployment import Deployment
 from ..journal import RESTORE
@@ -58,6 +58,8 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
         source.check_before_stopping(restore.pod_count)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
+    steps.notes += [f"the claim of {pod_name(index)} is being deleted, so its data will be lost."
+                    for index, claim in deployment.cluster.claims().items() if claim.is_terminating]
     if not manifest.path.exists():
         steps.notes.append(f"there is no {manifest.path}. Make sure that your manifest has "
                            f"`replicas: {SIZE}`.")
@@ -159,24 +161,31 @@ class Restore:
         self._stopped_at = time.monotonic()
 
     def _make_idle(self, old: set[str]) -> None:
-        """Deletes each pod that has a daemon, or that is `old` and isn't known to be idle."""
-        pods, obstacles = self._cluster.pods(), []
+        """Deletes each pod that has a daemon, and each of the `old` ones that can't tell."""
+        pods, claims, obstacles = self._cluster.pods(), self._cluster.claims(), []
         for index in sorted({*pods, *range(self.pod_count)}):
             pod = pods.get(index)
             if pod is None or pod.is_terminating or index >= self.pod_count:
                 obstacles.append(self._cluster.describe(index, pod))
                 continue
-            try:
-                if not pod.is_running:
-                    raise NotYet(self._cluster.describe(index, pod))
-                self._volumes[index].check_idle()
+            # A pod without a claim never starts, and a deleted claim would take its copy along.
+            has_claim = index in claims and not claims[index].is_terminating
+            is_idle = self._is_idle(index, pod)
+            if is_idle and has_claim:
                 old.discard(pod.uid)
-            except NotYet as obstacle:
-                obstacles.append(str(obstacle))
-                if pod.uid in old or pod.is_ready or index not in self._cluster.claims():
-                    self._cluster.delete_pod(index)
+                continue
+            obstacles.append(self._cluster.describe(index, pod))
+            if is_idle is False or not has_claim or pod.uid in old:
+                self._cluster.delete_pod(index)
         if obstacles:
             raise NotYet("; ".join(obstacles))
+
+    def _is_idle(self, index: int, pod: Pod) -> bool | None:
+        """None if the pod can't be asked."""
+        with contextlib.suppress(NotYet):
+            if pod.is_running and not pod.is_terminating and index < self.pod_count:
+                return self._volumes[index].is_idle()
+        return None
 
     # -- generating --------------------------------------------------------------------------------
 
@@ -228,7 +237,7 @@ class Restore:
         if not files:
             volume.archive()
         elif stage.has_generated():
-            with tempfile.TemporaryFile() as archive:
+            with tempfile.TemporaryFile(buffering=0) as archive:
                 stage.download(volume.index + 1, archive)
                 volume.install(archive, files)
         else:
@@ -267,10 +276,8 @@ class Restore:
 
     def _make_running(self) -> None:
         for index, pod in self._cluster.pods().items():
-            if pod.is_running and not pod.is_ready and not pod.is_terminating:
-                with contextlib.suppress(NotYet):  # raised by a pod that has its daemon
-                    self._volumes[index].check_idle()
-                    self._cluster.delete_pod(index)
+            if not pod.is_ready and self._is_idle(index, pod):
+                self._cluster.delete_pod(index)
         self._cluster.check_ready(range(SIZE))
         cell = self._deployment.cell.leaders_view().cell
         if cell != self._progress.cell:
