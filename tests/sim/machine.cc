@@ -279,8 +279,9 @@ node::ClientRef Machine::call(base::AnswerKey key, const Ask& ask, CallDone done
 
 void Machine::command(node::ClientRef call, locks::Command command, node::Effects& fx) {
   calls_.at(call).by = command.by;
-  endings_.on_command(*node_, command, now());
-  node_->on_command(call, std::move(command), now(), fx);
+  const size_t replies = fx.replies.size();
+  node_->on_command(call, locks::Command(command), now(), fx);
+  if (fx.replies.size() == replies) endings_.on_command(*node_, command, now());
 }
 
 void Machine::renew(node::ClientRef call, const node::RenewRequest& request, node::Effects& fx) {

@@ -28,7 +28,7 @@ void EndingChecker::begin_reign(const node::Node& node, base::Instant now) {
   if (node.replica().ballot() == ballot_) return follow_cell_time(node, now);
   ballot_ = node.replica().ballot();
   leases_.clear();
-  closing_.clear();
+  closes_.clear();
   unanswered_.clear();
   overtaken_.clear();
   looked_at_ = node.table().meta().revision;
@@ -93,7 +93,20 @@ void EndingChecker::on_command(const node::Node& node, const locks::Command& com
   const auto* close = std::get_if<locks::CloseLease>(&command.body);
   if (close == nullptr || !node.active() || !node.table().would_close(command)) return;
   begin_reign(node, now);
-  closing_.insert(close->lease);
+  const locks::OpState state = node.table().op_state(command.op.client, command.op.number);
+  if (state == locks::OpState::kAnswered || state == locks::OpState::kSettled) return;
+  closes_.push_back({close->lease, {command.op.client, command.op.number}, state});
+}
+
+// L5: the leader skips a checkpoint that falls due while the lease's close is pending.
+void EndingChecker::note_pending_closes(const locks::LockTable& table, uint64_t now_ms) {
+  std::erase_if(closes_, [&](const PendingClose& close) {
+    if (table.lease(close.lease) == nullptr) return true;
+    const auto lease = leases_.find(close.lease);
+    if (lease == leases_.end()) return false;
+    lease->second.closing_ms = now_ms;
+    return table.op_state(close.operation.client, close.operation.number) != close.state;
+  });
 }
 
 void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
@@ -125,6 +138,7 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   if (now_ms > applied_ms + patience_ms) resumed_ms_ = now_ms;  // what it proposed may be stuck
   std::erase_if(leases_,
                 [&](const auto& each) { return node.table().lease(each.first) == nullptr; });
+  note_pending_closes(node.table(), now_ms);
   for (const base::LeaseId id : node.table().lease_ids({}, SIZE_MAX)) {
     const base::LeaseRow& row = *node.table().lease(id);
     const uint64_t left_ms = row.left_ms != 0 ? row.left_ms : row.ttl_ms;
@@ -143,15 +157,17 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
     // checkpoints.
     const bool is_kept = row.left_ms != 0;
     const uint64_t end_ms = is_kept ? lease.due_ms : lease.renewed_ms + row.ttl_ms;
-    const uint64_t kept_ms = end_ms + row.ttl_ms / base::kCheckpointStepsPerTtl;
+    const uint64_t step_ms = row.ttl_ms / base::kCheckpointStepsPerTtl;
+    const uint64_t kept_ms = end_ms + step_ms;
     // G11: if the end of a checkpoint has waited for the disks, the next one isn't made up for.
-    const uint64_t rest_ms = is_kept ? 0 : row.ttl_ms / base::kCheckpointStepsPerTtl;
+    const uint64_t rest_ms = is_kept ? 0 : step_ms;
     const bool was_cut_short = is_kept && row.drop_on_disconnect;  // maybe, by a disconnect
     const bool is_long =
         row.ttl_ms >= static_cast<uint64_t>(options_.ttl_ms);  // as machine.cc says
+    const bool may_have_skipped =
+        lease.closing_ms && applied_ms <= *lease.closing_ms + step_ms + patience_ms;
     if (options_.checkpoints != 0 && is_long && !was_cut_short && row.adopted == 0 &&
-        !lease.was_retimed && !closing_.contains(id) &&
-        applied_ms + left_ms > kept_ms + patience_ms &&
+        !lease.was_retimed && !may_have_skipped && applied_ms + left_ms > kept_ms + patience_ms &&
         applied_ms > resumed_ms_ + rest_ms + patience_ms) {
       return world_.fail("of lease " + std::to_string(id.value) + " it is kept that " +
                          std::to_string(left_ms) + " ms are left, unrenewed since " +

@@ -12,9 +12,11 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string_view>
 #include <tuple>
+#include <vector>
 
 #include "lockcore/node/node.h"
 #include "tests/sim/options.h"
@@ -40,6 +42,7 @@ class EndingChecker {
   // The node has taken it: its leases have all their time again, each by itself.
   void on_renewed(const node::Node& node, const node::RenewRequest& request, base::Instant now);
   void on_disconnected(const node::Node& node, uint64_t via, base::Instant now);
+  // The node has received the command, and hasn't rejected it at once.
   void on_command(const node::Node& node, const locks::Command& command, base::Instant now);
   // It goes on after a standstill: it first reads what came meanwhile.
   void on_resumed() { resumes_ = true; }
@@ -55,9 +58,16 @@ class EndingChecker {
     // The operations that last set its TTL and adopted it, and the adopter.
     std::tuple<uint64_t, uint64_t, base::ClientId> changed_by = {};
     bool was_retimed = false;
+    std::optional<uint64_t> closing_ms = {};  // when a close was last seen pending
+  };
+  struct PendingClose {
+    base::LeaseId lease;
+    base::AnswerKey operation;
+    locks::OpState state;  // of the operation, until it is applied
   };
   void begin_reign(const node::Node& node, base::Instant now);
   void note_dormancy();
+  void note_pending_closes(const locks::LockTable& table, uint64_t now_ms);
   void follow_cell_time(const node::Node& node, base::Instant now);
   void note_pause(const locks::LockTable& table, uint64_t now_ms);
   void check_not_early(const locks::LockTable& table);
@@ -72,7 +82,7 @@ class EndingChecker {
   // As long as it leads in one ballot.
   base::Ballot ballot_;
   std::map<base::LeaseId, Lease> leases_;
-  std::set<base::LeaseId> closing_;  // L5: their close is pending, so they get no checkpoint
+  std::vector<PendingClose> closes_;
   // Renewed before it was active: it may have kept that, or sent it away.
   std::set<base::LeaseId> held_;
   // The last renewal of each lease, while one is unanswered, by the order of their arrivals.
