@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "lockcore/base/lowered_limits.h"
 #include "lockcore/base/random.h"
 
 using namespace holdfast;
@@ -65,10 +66,11 @@ TEST_CASE("lease clock: removed leases with long TTLs don't pile up in their buc
     clock.remove(LeaseId{i});
   }
   CHECK(clock.size() == 0);
-  // Whatever is left fits well below one removal's threshold.
-  std::vector<LeaseId> out;
-  clock.take_due(at_ms(100L * 24 * 3600 * 1000), 1'000'000, out);
-  CHECK(out.empty());
+  // The oldest bucket shows how many of the removed leases are still filed.
+  const int64_t oldest_ms = 100'000 - static_cast<int64_t>(base::limits.closed_in_clock);
+  CHECK(clock.next_due() >= at_ms(oldest_ms + 24 * 3600 * 1000));
+  CHECK(clock.next_unrenewed() >= at_ms(oldest_ms + int64_t{base::kMaxCheckpointStepMs}));
+  CHECK(due(clock, at_ms(100L * 24 * 3600 * 1000)).empty());
 }
 
 TEST_CASE("lease clock: agrees with a plain list under random use") {
