@@ -168,7 +168,9 @@ class Cell:
                 view = theirs if theirs and theirs.leader else view
             view.require_own_members()
             return view
-        raise NotYet("the cell has no leader")
+        unready = [self._cluster.describe(index, pod)
+                   for index, pod in self._cluster.pods().items() if not pod.is_ready]
+        raise NotYet("; ".join(["the cell has no leader that `kubectl exec` reaches", *unready]))
 
     def is_healthy(self, view: View, member: Node) -> bool:
         """For 30 s after a pod's restart, a DNS cache may hide it from lockctl in other pods."""

@@ -70,9 +70,13 @@ class Seat:
             plan.add(f"delete the claim {claim_name(self.index)} and its data, if the cell "
                      f"confirms that its node {former} was removed", self._delete_leftover, former)
 
-    def plan_addition(self, plan: Plan) -> None:
-        plan.add(f"add {self.name} as a learner under an unused ID, and put that into {IDS}",
-                 self._add)
+    def plan_addition(self, plan: Plan, learner: Node | None) -> None:
+        """`learner` is the one that an interrupted command has added."""
+        if learner is None:
+            plan.add(f"add {self.name} as a learner under an unused ID, and put that into {IDS}",
+                     self._add)
+        elif self._deployment.cluster.ids_or_defaults().assigned.get(self.index) != learner.id:
+            plan.add(f"put {self.name}'s ID, {learner.id}, into {IDS}", self._assign, learner.id)
 
     def plan_promotion(self, plan: Plan) -> None:
         plan.add(f"start {self.name} under its new ID, and promote it", self._start_and_promote)
@@ -150,8 +154,10 @@ class Seat:
             known += [self.removal.node] if self.removal else []
             return deployment.cell.add(self.index, max(known) + 1)
 
-        node_id = deployment.wait(f"the cell to add {self.name}", add)
-        deployment.cluster.change_ids({f"{ID_PREFIX}{self.index}": str(node_id)})
+        self._assign(deployment.wait(f"the cell to add {self.name}", add))
+
+    def _assign(self, node_id: int) -> None:
+        self._deployment.cluster.change_ids({f"{ID_PREFIX}{self.index}": str(node_id)})
         say(f"  {self.name} is node {node_id}")
 
     def _start_and_promote(self) -> None:

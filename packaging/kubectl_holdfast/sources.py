@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import time
 from pathlib import Path
 from typing import Protocol
 
 from .cluster import DATA_DIR, FIRST_PODS, pod_name
-from .console import Failure, say
+from .console import Failure, NotYet, say
 from .deployment import Deployment
 from .volume import Contents, Unusable, Volume, digest_of
 
@@ -60,11 +61,13 @@ class BackupFile:
         deployment = self._deployment
 
         def check() -> None:
-            pods = deployment.cluster.pods()
-            volumes = [Volume(deployment.kubectl, index, deployment.timeout_s)
-                       for index, pod in pods.items() if pod.is_running and not pod.is_terminating]
-            # A dead machine's pod can't be asked. `stop` reports it, and the check is repeated.
-            volumes = [volume for volume in volumes if pods[volume.index].is_ready] or volumes
+            volumes = []
+            for index, pod in deployment.cluster.pods().items():
+                volume = Volume(deployment.kubectl, index, deployment.timeout_s)
+                # A dead machine's pod can't be asked. The check is repeated in maintenance.
+                with contextlib.suppress(NotYet):
+                    if pod.is_ready or (pod.is_running and volume.space()):
+                        volumes.append(volume)
             if volumes:
                 self.choose_stage(volumes)
 

@@ -48,7 +48,7 @@ def plan(deployment: Deployment, index: int, discard_volume: bool) -> Plan:
         return steps
 
     if member is None or not member.is_voter:
-        seat.plan_addition(steps)
+        seat.plan_addition(steps, member)
         seat.plan_promotion(steps)
     steps.add(f"wait until {seat.name} is ready", deployment.wait_until_ready, [index])
     seat.plan_forgetting(steps)

@@ -174,7 +174,8 @@ class Restore:
             if is_idle and has_claim:
                 old.discard(pod.uid)
                 continue
-            obstacles.append(self._cluster.describe(index, pod))
+            obstacles.append(f"{pod.name} still has its daemon" if is_idle is False
+                             else self._cluster.describe(index, pod))
             if is_idle is False or not has_claim or pod.uid in old:
                 self._cluster.delete_pod(index)
         if obstacles:

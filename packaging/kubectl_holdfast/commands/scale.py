@@ -34,7 +34,7 @@ def plan(deployment: Deployment, size: int) -> Plan:
         if seat.member is None:
             seat.plan_leftover_deletion(steps)
     for seat in newcomers:
-        seat.plan_addition(steps)
+        seat.plan_addition(steps, seat.member)
     if needs_edit:
         steps.add(f"set `replicas: {size}` in {manifest.path}", manifest.set_replicas, size)
     if replicas != size:

@@ -86,11 +86,12 @@ def unfinished_commands(deployment: Deployment) -> Iterator[str]:
 
 def pod_problems(deployment: Deployment, replicas: int, pods: dict[int, Pod],
                  views: dict[int, View]) -> Iterator[str]:
+    has_leader = any(view.leader for view in views.values())
     for index in range(replicas):
         own = views[index].own if index in views else None
         if own and own.is_empty:
-            yield (f"{pod_name(index)} has no data. If it lost its volume, run `kubectl holdfast "
-                   f"replace {pod_name(index)}`")
+            advice = f". If it lost its volume, run `kubectl holdfast replace {pod_name(index)}`"
+            yield f"{pod_name(index)} has no data" + (advice if has_leader else "")
         elif index not in pods or not pods[index].is_ready:
             yield deployment.cluster.describe(index, pods.get(index))
 

@@ -5,6 +5,7 @@ import os
 import subprocess
 from pathlib import Path
 
+from ..cluster import claim_name, pod_name
 from ..console import Failure, say
 from ..deployment import REPEAT_ADVICE, Deployment
 from ..plan import Plan
@@ -35,6 +36,11 @@ def plan(deployment: Deployment) -> Plan:
     deployment.require_no_restore()
     if not SCRIPT.is_file():
         raise Failure(f"{SCRIPT} is missing. Keep it beside kubectl-holdfast")
+    for index, claim in deployment.cluster.claims().items():
+        if claim.is_terminating:
+            raise Failure(f"the claim {claim_name(index)} is being deleted, so its data would go "
+                          "with its pod. Save a backup. Then delete that pod, and run `kubectl "
+                          f"holdfast replace {pod_name(index)}`, for one such pod at a time")
     steps = Plan("The pods are updated.", notes=check_manifest(deployment))
     if not deployment.cluster.ids_or_defaults().assigned:
         steps.notes.append(NO_IDS_WARNING)
