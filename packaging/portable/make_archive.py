@@ -19,6 +19,18 @@ CONTENTS = {path: path for path in (
     "share/zsh/vendor-completions": "share/zsh/site-functions"}
 # In this directory -> in the archive. Meson's holdfast.pc demands the bundled libraries' packages.
 TEMPLATES = {"README.md.in": "README.md", "holdfast.pc.in": "lib/pkgconfig/holdfast.pc"}
+# In `packaging` -> in this directory of the archive. The plugin finds the others beside itself.
+KUBERNETES_DIR = "share/holdfast/kubernetes"
+KUBERNETES_FILES = ("backup-cronjob.yaml", "example-cronjob.yaml", "kubectl-holdfast",
+                    "statefulset.yaml", "update-pods.sh")
+
+
+def copy_kubernetes_files(folder: Path) -> None:
+    packaging, target = Path(__file__).resolve().parents[1], folder / KUBERNETES_DIR
+    shutil.copytree(packaging / "kubectl_holdfast", target / "kubectl_holdfast",
+                    ignore=shutil.ignore_patterns("__pycache__"))
+    for name in KUBERNETES_FILES:
+        shutil.copy(packaging / name, target)
 
 
 def main(version: str, sysroot: Path, build: Path, installed: Path, folder: Path) -> None:
@@ -29,6 +41,7 @@ def main(version: str, sysroot: Path, build: Path, installed: Path, folder: Path
     copy_linked_pages(folder / "share/doc/holdfast")
     unlink_sources(folder / "share/doc/holdfast")
     shutil.copy(Path(__file__).with_name("setup.sh"), folder)
+    copy_kubernetes_files(folder)
     for source, target in TEMPLATES.items():
         text = Path(__file__).with_name(source).read_text(encoding="utf-8")
         (folder / target).write_text(text.replace("@version@", version), encoding="utf-8")

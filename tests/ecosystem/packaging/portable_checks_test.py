@@ -125,6 +125,16 @@ def test_the_sbom_says_which_file_has_which_version(load, tmp_path, monkeypatch)
         ("operating-system", "debian", None)]
 
 
+def test_the_archives_kubectl_plugin_runs_through_a_link_beside_its_manifests(load, tmp_path):
+    load("make_archive").copy_kubernetes_files(tmp_path)
+    shipped = tmp_path / "share/holdfast/kubernetes"
+    (tmp_path / "kubectl-holdfast").symlink_to(shipped / "kubectl-holdfast")
+    assert "recover" in run(tmp_path / "kubectl-holdfast", "--help")
+    assert "Usage" in run(shipped / "update-pods.sh", "--help")
+    manifests = {path.name for path in (ROOT / "packaging").glob("*.yaml")} - {"compose.yaml"}
+    assert {path.name for path in shipped.glob("*.yaml")} == manifests
+
+
 def test_a_library_without_a_known_licence_is_named(load):
     with pytest.raises(SystemExit, match="^libnew "):
         load("make_index").library("libnew", "1.0-1")
