@@ -36,7 +36,8 @@ CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".ca
 COMPLAINT = re.compile(r"^([^\s:][^:\n]*):(\d+):(?:\d+:)? (?!note)(.*)$", re.MULTILINE)
 SCRIPT = re.compile(r"#!.*\b(python3|bash|sh)\b")
 KINDS = {".cc": "cpp", ".h": "cpp", ".py": "python3", ".js": "js", ".mjs": "js", ".sh": "sh"}
-PYTHON_PATH = ("bindings/python", "packaging/portable", "packaging/site", "packaging/wheel")
+PYTHON_PATH = ("bindings/python", "packaging", "packaging/portable", "packaging/site",
+               "packaging/wheel")
 TESTS = ("tests/", "debian/tests/")
 
 Complaint = collections.namedtuple("Complaint", "path line code text")

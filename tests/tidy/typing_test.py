@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 
+from cell import ROOT
 from python_fixtures import PACKAGE
 
 PROGRAM = '''
@@ -82,6 +83,12 @@ def test_the_package_is_clean_under_mypy_strict_until_an_error_is_planted(tmp_pa
 def test_a_program_that_uses_it_is_clean_under_mypy_strict(tmp_path):
     (tmp_path / "program.py").write_text(PROGRAM, encoding="utf-8")
     mypy("--strict", "program.py", cwd=tmp_path)
+
+
+def test_the_kubectl_plugin_is_clean_under_mypy_strict_for_its_oldest_python(tmp_path):
+    done = run("mypy", "--strict", "--python-version=3.9", "-p", "kubectl_holdfast", cwd=tmp_path,
+               package=ROOT / "packaging")
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_the_modules_import_each_other_in_no_circle_even_for_types():

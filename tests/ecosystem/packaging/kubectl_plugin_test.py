@@ -1,0 +1,240 @@
+"""`kubectl holdfast` install, status, scale and replace, with a stand-in kubectl and real daemons.
+
+Each case checks several things, because a cell takes seconds to start.
+"""
+
+import subprocess
+
+import pytest
+
+from cell import ROOT
+from stand_in_cluster import Claim
+from stand_in_operator import MANIFEST, NEEDS, PLUGIN, address_of, operator_fixture  # noqa: F401
+from tools import PYTHON, attempt
+
+pytestmark = NEEDS
+
+RELEASE_0_7 = "8262ce85"
+
+
+def is_call(*words):
+    return lambda call: set(words) <= set(call.words)
+
+
+def test_install_finishes_its_own_run_but_leaves_any_other_cell_alone(operator):
+    assert "Context trial, namespace locks" in operator.changes_nothing("install --dry-run")
+    operator.manifest.write_text(MANIFEST.replace("replicas: 3", "replicas: 5"))
+    operator.refuses("install", "bootstraps 3 nodes")
+    operator.manifest.write_text(MANIFEST)
+    assert operator.interrupt_after_each_step("install") >= 4
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
+    assert operator.voters() == [1, 2, 3]
+    assert "agree" in operator.changes_nothing("-n locks --context trial status")
+    assert "already installed" in operator.changes_nothing("install")
+
+    ids = operator.cluster.config_maps.pop("holdfast-ids")
+    assert "assigns no ID" in operator.changes_nothing("install")
+    operator.cluster.config_maps["holdfast-ids"] = ids
+    operator.lose_volumes(0, 1, 2)
+    operator.refuses("install --timeout 1s", "no leader")
+    operator.cluster.stateful_set = None
+    operator.refuses("install", "data-holdfast-0")
+    operator.wait_until(lambda: not operator.cluster.pods, "the pods stay")
+    operator.cluster.claims.clear()
+    operator.refuses("install", "holdfast-ids")
+
+
+def test_scale_survives_an_interruption_after_each_step(operator):
+    operator.deploy()
+    edited = "# replicas: 3\n" + MANIFEST.replace("replicas: 3", "replicas:  3  # \xe9")
+    original = edited.replace("\n", "\r\n").encode()
+    real_file = operator.home / "real.yaml"
+    real_file.write_bytes(original)
+    real_file.chmod(0o640)
+    operator.manifest.unlink()
+    operator.manifest.symlink_to(real_file)
+    with operator.holder():
+        assert operator.interrupt_after_each_step("scale 5") >= 7
+        assert operator.voters() == [1, 2, 3, 4, 5]
+        assert real_file.read_bytes() == original.replace(b"replicas:  3", b"replicas:  5")
+        operator.changes_nothing("scale 5")
+
+        claims = operator.uids("claims")
+        plan = operator.changes_nothing("scale 3 --dry-run")
+        assert "remove node 5" in plan and "data-holdfast-3" in plan
+        for answer in "", "n\n":
+            assert "namespace locks" in operator.changes_nothing("scale 3", 1, answer)
+        operator.lockctl("leader transfer 5")
+        assert operator.interrupt_after_each_step("scale 3") >= 9
+    assert operator.voters() == [1, 2, 3]
+    assert operator.deleted_claims == [claims[4], claims[3]]
+    assert operator.uids("claims").keys() == operator.uids("pods").keys() == {0, 1, 2}
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
+    assert real_file.read_bytes() == original and real_file.stat().st_mode & 0o777 == 0o640
+    operator.changes_nothing("scale 3")
+
+
+def test_a_secured_cell_grows_twice_and_keeps_a_claim_that_was_not_recorded(operator):
+    operator.deploy_secured()
+    cluster = operator.cluster
+    operator.plugin("scale 5", answer="y\n")
+    operator.interrupt("scale 3", is_call("scale", "--replicas=3"))
+    operator.wait_until(lambda: len(cluster.pods) == 3, "the pods stay")
+    old, new = cluster.claims[3], Claim(cluster.directory)
+    cluster.claims[4] = new
+    operator.plugin("scale 3 --yes")
+    assert operator.deleted_claims == [old.uid] and cluster.claims[4] is new
+    assert "is kept" in operator.changes_nothing("scale 3")
+
+    # Neither the cell nor holdfast-ids lists 4 and 5 now.
+    operator.plugin("scale 5 --yes")
+    assert operator.voters() == [1, 2, 3, 6, 7]
+    operator.lose_volumes(1)
+    operator.refuses("scale 3 --timeout 2s", "node 2")
+    operator.plugin("replace holdfast-1 --yes")
+    assert operator.voters() == [1, 8, 3, 6, 7]
+    operator.plugin("scale 3 --yes")
+    assert operator.voters() == [1, 8, 3]
+
+
+def test_replace_survives_an_interruption_after_each_step(operator):
+    operator.deploy()
+    operator.cluster.claims[0].phase = "Lost"  # but it stays mounted
+    for option in "", "--discard-volume":
+        assert "healthy" in operator.changes_nothing(f"replace holdfast-0 --yes {option}")
+    operator.refuses("replace holdfast-3", "no pod holdfast-3")
+    with operator.holder():
+        operator.lose_volumes(0)
+        empty = operator.uids("claims")[0]
+        assert "empty volume" in operator.changes_nothing("replace holdfast-0 --dry-run")
+        assert "replace holdfast-0" in operator.changes_nothing("status")
+        assert operator.interrupt_after_each_step("replace holdfast-0") >= 8
+    assert operator.voters() == [4, 2, 3] and operator.deleted_claims == [empty]
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "4"}}
+    operator.changes_nothing("replace holdfast-0 --yes")
+
+
+def test_replace_needs_a_leader_and_evidence_or_discard_volume(operator):
+    operator.deploy()
+    cluster = operator.cluster
+    operator.apply(MANIFEST.replace("- name: POD_NAME\n", "- {name: HOLDFASTD_DATA_DIR, value: "
+                                    "/dev/shm/empty}\n            - name: POD_NAME\n"))
+    operator.restart(1)
+    operator.refuses("replace holdfast-1 --timeout 2s", "--discard-volume")
+    operator.apply(MANIFEST)
+    operator.restart(1)
+    operator.wait_until_ready(3)
+
+    cluster.kill_machine(1)
+    cluster.claims[1].phase = "Lost"
+    assert "has no volume" in operator.changes_nothing("replace holdfast-1 --dry-run")
+    cluster.claims[1].phase = "Bound"
+
+    # The node comes back while the question is open.
+    process = operator.start_plugin("replace holdfast-1 --discard-volume --timeout 2s")
+    assert any("delete the progress record" in line for line in process.stdout)
+    cluster.dead_machines.clear()
+    operator.wait_until_ready(3)
+    assert "has changed" in operator.finish(process, "y\n") and process.returncode == 1
+
+    cluster.kill_machine(1)
+    operator.refuses("replace holdfast-1 --timeout 2s", "--discard-volume")
+    cluster.kill_machine(2)
+    operator.wait_until(lambda: not cluster.is_ready(cluster.pods[0]), "holdfast-0 stays ready")
+    operator.refuses("replace holdfast-1 --discard-volume --timeout 1s", "no leader")
+    assert "no leader" in operator.changes_nothing("status", status=1)
+    cluster.dead_machines.remove(2)
+    operator.view()
+
+    operator.interrupt("replace holdfast-1 --discard-volume --timeout 5s", is_call("delete", "pod"))
+    assert "power it off" in operator.plugin("replace holdfast-1 --yes --timeout 2s", status=1)
+    cluster.dead_machines.clear()
+    operator.plugin("replace holdfast-1 --discard-volume --yes")
+    assert operator.voters() == [1, 4, 3]
+
+
+def test_a_cell_without_ids_and_with_short_names_has_a_pod_replaced(operator):
+    operator.deploy(MANIFEST.replace(".$(NAMESPACE).svc:7420", ":7420")
+                    .replace(".$NAMESPACE.svc:7420", ":7420"), has_ids=False)
+    operator.apply(MANIFEST)
+    operator.lose_volumes(2)
+    assert "has exited because its data was lost" in operator.plugin("replace pod/holdfast-2 -y")
+    assert [each["address"] for each in operator.members()] == [
+        "holdfast-0.holdfast:7420", "holdfast-1.holdfast:7420", address_of(2)]
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1", "ID_OF_POD_2": "4"}}
+
+
+@pytest.fixture(name="manifest_of_0_7")
+def fixture_manifest_of_0_7():
+    shown = attempt("git", "-C", ROOT, "show", f"{RELEASE_0_7}:packaging/statefulset.yaml")
+    return shown.stdout if shown.returncode == 0 else pytest.skip("needs the git history")
+
+
+def test_a_cell_as_the_page_of_0_7_left_it(operator, manifest_of_0_7):
+    operator.deploy(manifest_of_0_7)
+    for pod, node in (3, 4), (4, 5):
+        operator.lockctl(f"member add {node}={address_of(pod)}")
+    operator.set_ids(ID_OF_POD_3="4", ID_OF_POD_4="5")
+    operator.apply(manifest_of_0_7, replicas=5)
+    operator.wait_until_ready(5)
+    operator.plugin("scale 5 --yes")  # the page's last line was left out
+
+    # Somebody applies the old manifest.
+    operator.apply(manifest_of_0_7)
+    assert "3 replicas, but the cell has 5 voters" in operator.changes_nothing("status")
+    operator.plugin("scale 5 --yes")
+    assert operator.voters() == [1, 2, 3, 4, 5] and not operator.deleted_claims
+
+    # The line for shrinking stops before it deletes the claims, and leaves its IDs.
+    operator.lockctl("member remove 5")
+    operator.lockctl("member remove 4")
+    operator.apply(manifest_of_0_7)
+    operator.wait_until_ready(3)
+    operator.plugin("scale 5 --yes")
+    assert operator.voters() == [1, 2, 3, 6, 7] and len(operator.deleted_claims) == 2
+
+    # The block for a lost volume deletes the volume with which the new node has just joined.
+    operator.lockctl("member remove 2")
+    operator.lockctl(f"member add 9={address_of(1)}")
+    operator.set_ids(ID_OF_POD_1="9")
+    operator.lose_volumes(1)
+    operator.wait_until_ready(5)
+    operator.lose_volumes(1)
+    operator.plugin("replace holdfast-1 --yes")
+    assert operator.voters() == [1, 10, 3, 6, 7]
+
+
+def test_members_in_another_namespace_are_refused_and_recover_separates_the_copy(
+        operator, manifest_of_0_7):
+    """The names of both namespaces lead to these pods, so the cell keeps its leader."""
+    operator.deploy(manifest_of_0_7)
+    operator.lockctl("key put colour blue")
+    operator.cluster.namespace = "drill"
+    for command in "scale 5", "scale 3", "replace holdfast-1 --discard-volume":
+        operator.refuses(f"-n drill {command}", "locks.svc:7420, which is not a pod of this")
+    operator.plugin("recover -n drill --longest-ttl 1s --yes")
+    assert [each["address"] for each in operator.members()] == [
+        address_of(pod, "drill") for pod in range(3)]
+    assert operator.lockctl("key get colour") == "blue"
+
+
+def test_text_from_the_cluster_cannot_control_the_terminal(operator):
+    operator.apply(MANIFEST.replace("              [ -z", "              busybox printf "
+                                    r"'\033]0;title\007\302\233' >&2; exit 1;  [ -z", 1))
+    cluster = operator.cluster
+
+    def keep_exited():
+        if cluster.pods[0].exit_code and not cluster.pods[0].process:
+            cluster.dead_machines.add(0)  # a restart would empty its log
+        return cluster.dead_machines
+
+    operator.wait_until(keep_exited, "the pod doesn't exit")
+    assert r"\x1b]0;title\x07\x9b" in operator.changes_nothing("status", status=1)
+
+
+@pytest.mark.parametrize("words", [
+    [], ["scale", "4"], ["replace", "1"], ["restore", "cell.hf"], ["recover"], ["backup", "-"],
+    ["recover", "--longest-ttl", "0s"], ["status", "--timeout", "soon"], ["status", "-n", ""]])
+def test_a_usage_error_exits_with_2_before_kubectl_is_needed(words):
+    done = subprocess.run([PYTHON, PLUGIN, *words], env={"PATH": ""}, capture_output=True)
+    assert done.returncode == 2 and b"usage: kubectl holdfast" in done.stderr

@@ -1,0 +1,160 @@
+"""`kubectl holdfast` backup, restore and recover, with a stand-in kubectl and real daemons."""
+
+import json
+import os
+import shutil
+
+from stand_in_operator import NEEDS, address_of, operator_fixture  # noqa: F401
+
+pytestmark = NEEDS
+
+RESTORE = "restore cell.hf --longest-ttl 1s"
+
+
+def runs_script(word):
+    return lambda call: call.verb == "exec" and word in " ".join(call.command)
+
+
+def progress(operator):
+    return json.loads(operator.config_maps().get("holdfast-progress", {}).get("restore", "{}"))
+
+
+def daemons(operator):
+    with operator.cluster.lock:
+        return [pod.index for pod in operator.cluster.pods.values() if pod.has_daemon]
+
+
+def check_restored(operator, stage):
+    assert operator.voters() == [1, 2, 3]
+    assert operator.lockctl("key get stage") == stage
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
+    for pod in operator.uids("claims"):
+        assert (operator.volume(pod) / "namespace").read_text() == operator.cluster.namespace + "\n"
+        assert not list(operator.volume(pod).glob("restoring.*"))
+
+
+def test_a_backup_replaces_its_file_only_when_intact_and_is_checked_before_a_restore(operator):
+    operator.cluster.add_small_claim(1, "48m")
+    operator.cluster.shared_memory = "4k"  # smaller than any backup
+    operator.deploy()
+    backup, kubectl = operator.home / "cell.hf", operator.kubectl
+    operator.plugin("backup cell.hf")
+    saved = backup.read_bytes()
+    assert backup.stat().st_mode & 0o777 == 0o600
+    operator.lockctl("key put stage later")
+    kubectl.after = lambda call: runs_script("save")(call) and os.ftruncate(call.stdout, 5000)
+    assert "incomplete" in operator.plugin("backup cell.hf", status=1)
+    kubectl.after = lambda call: None
+    assert backup.read_bytes() == saved and not list(operator.home.glob(".cell.hf*"))
+    assert not any(list(operator.volume(pod).glob(".backup*")) for pod in range(3))
+    operator.refuses("backup missing/cell.hf", "directory is missing")
+
+    assert "stop the cell" in operator.changes_nothing(RESTORE + " --dry-run")
+    operator.changes_nothing(RESTORE, status=1, answer="no\n")
+    operator.refuses("recover --longest-ttl 1s", "has a leader")
+    backup.write_bytes(saved[:len(saved) // 2])
+    operator.refuses(RESTORE, "can't be restored")
+    backup.write_bytes(b"\x1f\x8b" + saved)
+    operator.refuses(RESTORE, "decompress")
+
+    backup.write_bytes(saved)
+    (operator.volume(1) / "filler").write_bytes(bytes(shutil.disk_usage(operator.volume(1)).free
+                                                      - (1 << 20)))
+    operator.refuses(RESTORE, "the volume of holdfast-1 has")
+
+
+def test_restore_survives_an_interruption_after_each_step_and_creates_one_cell(operator):
+    operator.deploy_secured()
+    operator.lockctl("key put stage saved")
+    operator.plugin("backup cell.hf")
+    operator.lockctl("key put stage later")
+    operator.plugin("backup other.hf")
+    old_cell, claims, cells, tampered = operator.view()["cell"], operator.uids("claims"), set(), []
+
+    def between():
+        for result in operator.cluster.directory.glob("*/restoring.*/cell/result"):
+            cells.add(json.loads(result.read_text().splitlines()[0])["cell"])
+        phase = progress(operator).get("phase")
+        assert phase not in ("generating", "copying") or not daemons(operator)
+        if phase == "copying" and not tampered and list(operator.volume(0).glob("old.*")):
+            tampered.append(next(operator.volume(0).glob("state*.db")))
+            tampered[0].write_bytes(b"damaged")
+            operator.refuses("restore other.hf --longest-ttl 1s", "another source")
+            for command in "recover --longest-ttl 1s", "update", "scale 5", "install":
+                operator.refuses(command, "is unfinished")
+            operator.set_ids(MAINTENANCE="")
+            operator.refuses(RESTORE, "can't be resumed")
+            operator.set_ids(MAINTENANCE="true")
+
+    # The record's deletion is the last step. After it, the command would begin a new restore.
+    steps = operator.interrupt_after_each_step(RESTORE, between, until=lambda: bool(
+        cells) and not progress(operator))
+    assert steps >= 15 and tampered
+    check_restored(operator, "saved")
+    assert cells == {operator.view()["cell"]} != {old_cell}
+    assert operator.uids("claims") == claims
+    for pod in range(3):
+        (old,) = operator.volume(pod).glob("old.*")
+        kept = json.loads(operator.lockctl(f"-o json snapshot inspect {old.name}", pod))
+        assert int(kept["slot"]) > 0
+
+
+def test_a_restore_into_an_empty_namespace_bootstraps_no_cell(operator):
+    operator.deploy()
+    operator.lockctl("key put stage saved")
+    operator.plugin("backup cell.hf")
+    cluster, saved = operator.cluster, (operator.home / "cell.hf").read_bytes()
+    cluster.stateful_set = None
+    operator.wait_until(lambda: not cluster.pods, "the pods stay")
+    for objects in cluster.claims, cluster.config_maps, cluster.daemon_events:
+        objects.clear()
+    operator.refuses("recover --longest-ttl 1s", "no volumes")
+
+    (operator.home / "cut.hf").write_bytes(saved[:len(saved) // 2])
+    assert "can't be restored" in operator.plugin("restore cut.hf --longest-ttl 1s -y", status=1)
+    assert not cluster.daemon_events
+    assert not any(list(operator.volume(pod).iterdir()) for pod in range(3))
+    operator.plugin(RESTORE + " --yes")
+    check_restored(operator, "saved")
+
+
+def test_recover_takes_the_newest_volume_and_waits_for_every_daemon_and_the_ttl(operator):
+    operator.deploy()
+    cluster = operator.cluster
+    operator.plugin("scale 5 --yes")
+    operator.lockctl("key put stage older")
+    cluster.kill_machine(3)
+    operator.lockctl("key put stage latest")
+    operator.wait_until(lambda: operator.attempt_lockctl(4, "key", "get", "--stale", "stage")[1]
+                        .strip() == "latest", "holdfast-4 lags")
+    operator.lose_volumes(0, 1, 2)
+    operator.wait_until(lambda: not cluster.is_ready(cluster.pods[4]), "holdfast-4 stays ready")
+
+    operator.interrupt("recover --longest-ttl 10s", lambda call: "holdfast-4" in call.targets[1:])
+    gave_up = operator.plugin("recover --longest-ttl 1s --yes --timeout 2s", status=1)
+    assert "holdfast-3 is Terminating" in gave_up and "power it off" in gave_up
+    assert not list(operator.volume(4).glob("old.*"))
+    cluster.dead_machines.clear()
+    assert "the source is holdfast-4" in operator.plugin("recover --longest-ttl 1s --yes")
+    stopped = max(time for time, what in cluster.daemon_events if what == "stop")
+    assert min(time for time, _ in cluster.daemon_events if time > stopped) - stopped >= 10
+    check_restored(operator, "latest")
+    assert "replicas: 3" in operator.manifest.read_text()
+    operator.refuses("recover --longest-ttl 1s", "has a leader")
+
+    operator.plugin("scale 5 --yes")
+    assert operator.voters() == [1, 2, 3, 4, 5] and not operator.deleted_claims
+    assert list(operator.volume(4).glob("old.*/log.db"))
+
+
+def test_recover_starts_volumes_that_were_moved_to_another_namespace(operator):
+    operator.deploy()
+    operator.lockctl("key put stage moved")
+    cluster = operator.cluster
+    cluster.namespace = "drill"
+    operator.restart(0, 1, 2)
+    operator.wait_until(lambda: all(pod.exit_code == 78 for pod in cluster.pods.values()),
+                        "the pods accept the volumes")
+    operator.plugin("recover -n drill --longest-ttl 1s --yes")
+    check_restored(operator, "moved")
+    assert operator.members()[0]["address"] == address_of(0, "drill")

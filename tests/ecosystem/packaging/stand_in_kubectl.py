@@ -1,0 +1,232 @@
+"""A `kubectl` for stand_in_cluster.py. It rejects any call that it doesn't know, such as --force.
+
+The program only passes its arguments and descriptors to a thread of the test, which is cheap, and
+lets the test act before and after each call.
+"""
+
+import argparse
+import copy
+import json
+import os
+import pathlib
+import socket
+import socketserver
+import subprocess
+import sys
+import threading
+import traceback
+
+import yaml  # type: ignore[import]
+
+CONTEXT = "trial"
+PROGRAM = """#!{python} -IS
+import _socket, os, sys
+server = _socket.socket(_socket.AF_UNIX, _socket.SOCK_SEQPACKET)
+server.connect({address!r})
+descriptors = b"".join(fd.to_bytes(4, sys.byteorder) for fd in range(3))
+server.sendmsg(["\\0".join([os.getcwd(), *sys.argv[1:]]).encode()],
+               [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, descriptors)])
+os._exit((server.recv(1) or [1])[0])
+"""
+# The templates of update-pods.sh.
+READY = '{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp}'
+JSONPATHS = {
+    "jsonpath={.spec.replicas}": lambda found: str(found["spec"]["replicas"]),
+    'jsonpath={.status.containerStatuses[?(@.name=="holdfastd")].state.running}':
+        lambda pod: "".join(json.dumps(each["state"]["running"])
+                            for each in pod["status"]["containerStatuses"]
+                            if "running" in each["state"]),
+    "jsonpath={range .items[*]} {.metadata.name}=" + READY + " {end}":
+        lambda pods: "".join(
+            f" {pod['metadata']['name']}={pod['status']['conditions'][0]['status']}"
+            f"{pod['metadata'].get('deletionTimestamp', '')} " for pod in pods["items"]),
+}
+
+PARSER = argparse.ArgumentParser(allow_abbrev=False, add_help=False)
+for option in "--context", "--namespace", "--replicas", "--tail", "--type", "-c", "-f", "-l", "-o":
+    PARSER.add_argument(option)
+PARSER.add_argument("-p", type=json.loads)
+PARSER.add_argument("--wait", choices=["false"])
+PARSER.add_argument("--dry-run", choices=["client"])
+for option in "--ignore-not-found", "--minify", "-i":
+    PARSER.add_argument(option, action="store_true")
+
+
+class Rejected(Exception):
+    """kubectl prints this, and exits with status 1."""
+
+
+class Call:
+    def __init__(self, directory, words, descriptors):
+        self.directory, self.words = pathlib.Path(directory), words
+        self.stdin, self.stdout, self.stderr = descriptors
+        end = words.index("--") if "--" in words else len(words)
+        self.command = words[end + 1:]
+        self.options, positionals = PARSER.parse_known_args(words[:end])
+        assert not any(word.startswith("-") for word in positionals), words
+        self.verb, *self.targets = [part for word in positionals for part in word.split("/")]
+
+    @property
+    def is_change(self):
+        if self.verb == "exec":
+            return "member" in self.command or any(
+                word in " ".join(self.command) for word in ("busybox mv", "cat >", "rm -rf rest"))
+        return self.verb not in ("config", "get", "logs") and not self.options.dry_run
+
+    def print(self, text, descriptor=None):
+        with open(descriptor or self.stdout, "wb", closefd=False) as stream:
+            stream.write(text.encode())
+
+
+class Kubectl(socketserver.ThreadingUnixStreamServer):
+    socket_type = socket.SOCK_SEQPACKET
+
+    def __init__(self, cluster, programs):
+        super().__init__(f"\0stand-in-kubectl-{os.getpid()}", None)
+        self.cluster, self.calls, self.errors = cluster, [], []
+        self.before = self.after = lambda call: None
+        (programs / "kubectl").write_text(PROGRAM.format(python=sys.executable,
+                                                         address=self.server_address))
+        (programs / "kubectl").chmod(0o755)
+        threading.Thread(target=self.serve_forever, args=[0.1]).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, request, _):
+        message, descriptors, _, _ = socket.recv_fds(request, 1 << 16, 3)
+        directory, *words = message.decode().split("\0")
+        try:
+            request.send(bytes([self._serve(Call(directory, words, descriptors))]))
+        except BrokenPipeError:
+            pass  # the caller was killed
+        except (Exception, SystemExit):
+            self.errors.append(traceback.format_exc())
+        finally:
+            for descriptor in descriptors:
+                os.close(descriptor)
+
+    def _serve(self, call):
+        self.calls.append(call)
+        try:
+            if call.options.context not in (None, CONTEXT):
+                raise Rejected(f"error: context {call.options.context} does not exist")
+            if call.verb != "config" and call.options.namespace != self.cluster.namespace:
+                raise Rejected(f"Error from server (Forbidden): {call.options.namespace}")
+            self.before(call)
+            if call.verb == "exec":
+                status = self._exec(call)
+            else:
+                with self.cluster.lock:
+                    status, result = 0, getattr(self, "_" + call.verb)(call, *call.targets)
+                    self.cluster.reconcile()
+                if result is not None:
+                    call.print(JSONPATHS.get(call.options.o, json.dumps)(result)
+                               if call.options.o else result)
+        except Rejected as rejection:
+            call.print(f"{rejection}\n", call.stderr)
+            return 1
+        self.after(call)
+        return status
+
+    # -- the verbs ---------------------------------------------------------------------------------
+
+    def _exec(self, call):
+        process = self.cluster.spawn_in(
+            index_of(call.targets[0]), call.command, stdout=call.stdout, stderr=call.stderr,
+            stdin=call.stdin if call.options.i else subprocess.DEVNULL)
+        if process is None:
+            raise Rejected('error: unable to upgrade connection: container not found ("holdfastd")')
+        status = process.wait()
+        status = status if status >= 0 else 128 - status
+        if status:
+            call.print(f"command terminated with exit code {status}\n", call.stderr)
+        return status
+
+    def _config(self, _call, _view):
+        return {"current-context": CONTEXT, "contexts": [{"context": {"namespace": "locks"}}]}
+
+    def _logs(self, call, name):
+        pod = self.cluster.pods.get(index_of(name))
+        if pod is None or not pod.log.exists():
+            raise Rejected(f"Error from server (BadRequest): {name} has no container")
+        return "".join(pod.log.read_text().splitlines(True)[-int(call.options.tail):])
+
+    def _get(self, call, kind, name=None):
+        cluster = self.cluster
+        if kind == "pods":
+            return {"items": [self._pod(pod) for pod in cluster.pods.values()]}
+        if kind == "pvc":
+            return {"items": [{"metadata": metadata(f"data-holdfast-{index}", claim),
+                               "status": {"phase": claim.phase}}
+                              for index, claim in cluster.claims.items()]}
+        if kind == "pod":
+            found = index_of(name) in cluster.pods and self._pod(cluster.pods[index_of(name)])
+        else:
+            found = {"statefulset": cluster.stateful_set,
+                     "configmap": cluster.config_maps.get(name)}[kind]
+        if not found and not call.options.ignore_not_found:
+            raise Rejected(f'Error from server (NotFound): {kind} "{name}" not found')
+        return copy.deepcopy(found) or None
+
+    def _pod(self, pod):
+        exited = {"terminated": {"exitCode": pod.exit_code}} if pod.exit_code is not None else {}
+        state = ({"running": {"startedAt": "2027-01-01T00:00:00Z"}} if pod.process else
+                 {"waiting": {"reason": "CrashLoopBackOff" if exited else "ContainerCreating"}})
+        return {"metadata": metadata(pod.name, pod),
+                "spec": pod.spec | ({"nodeName": "machine"} if pod.claim else {}),
+                "status": {"conditions": [{"type": "Ready",
+                                           "status": str(self.cluster.is_ready(pod))}],
+                           "containerStatuses": [{"name": "holdfastd", "state": state,
+                                                  "lastState": exited}] if pod.claim else []}}
+
+    def _create(self, call):
+        if call.options.dry_run:
+            call.print("".join(json.dumps(each, indent=2) + "\n" for each in manifest_of(call)))
+            return None
+        with open(call.stdin, "rb", closefd=False) as stream:
+            body = json.load(stream)
+        name = call.created = body["metadata"]["name"]
+        if name in self.cluster.config_maps:
+            raise Rejected(f'Error from server (AlreadyExists): configmaps "{name}" already exists')
+        body["metadata"]["resourceVersion"] = str(len(self.calls))
+        self.cluster.config_maps[name] = body
+        return body
+
+    def _patch(self, call, _kind, name):
+        found = self.cluster.config_maps.get(name)
+        if not found or not call.options.p.get("metadata", {}).items() <= found["metadata"].items():
+            raise Rejected("Error from server (Conflict): the object has been modified")
+        merged = found["data"] | call.options.p["data"]
+        found["data"] = {key: value for key, value in merged.items() if value is not None}
+        found["metadata"]["resourceVersion"] = str(len(self.calls))
+        return found
+
+    def _apply(self, call):
+        (self.cluster.stateful_set,) = (each for each in manifest_of(call)
+                                        if each["kind"] == "StatefulSet")
+
+    def _scale(self, call, _kind, _name):
+        self.cluster.stateful_set["spec"]["replicas"] = int(call.options.replicas)
+
+    def _delete(self, _call, kind, name):
+        if kind == "pod":
+            self.cluster.delete_pod(index_of(name))
+        elif kind == "pvc":
+            self.cluster.claims[index_of(name)].is_deleted = True
+        else:
+            del self.cluster.config_maps[name]
+
+
+def index_of(name):
+    return int(name.rpartition("-")[2])
+
+
+def metadata(name, resource):
+    deletion = {"deletionTimestamp": "2027-01-01T00:00:00Z"} if resource.is_deleted else {}
+    return {"name": name, "uid": resource.uid, **deletion}
+
+
+def manifest_of(call):
+    return yaml.load_all((call.directory / call.options.f).read_bytes(), yaml.CSafeLoader)

@@ -1,0 +1,90 @@
+"""update-pods.sh and `kubectl holdfast update`, with a stand-in kubectl and real daemons."""
+
+import json
+
+from cell import ROOT, wait_for
+from stand_in_operator import MANIFEST, NEEDS, PATIENCE_S, operator_fixture  # noqa: F401
+
+pytestmark = NEEDS
+
+BEFORE_PORTS = "          ports:\n"
+
+
+def with_setting(name, value):
+    assert MANIFEST.count(BEFORE_PORTS) == 1
+    return MANIFEST.replace(BEFORE_PORTS, f"            - {{name: {name}, value: {value}}}\n"
+                            + BEFORE_PORTS)
+
+
+def update_pods(operator, attempts):
+    """Returns its exit status, its last line, and the pods that it has replaced."""
+    before = operator.uids("pods")
+    script = operator.start("bash", ROOT / "packaging/update-pods.sh", "--namespace", "locks",
+                            ATTEMPTS=str(attempts))
+    last_line = operator.finish(script).splitlines()[-1]
+    return script.returncode, last_line, {pod for pod, uid in before.items()
+                                          if operator.uids("pods").get(pod) != uid}
+
+
+def test_each_pod_is_deleted_only_while_the_others_are_ready(operator):
+    operator.deploy()
+    cluster, ready_at_deletion = operator.cluster, []
+
+    def count_ready_pods(call):
+        if call.verb == "delete":
+            with cluster.lock:
+                ready_at_deletion.append(sum(cluster.is_ready(pod) and not pod.is_deleted
+                                             for pod in cluster.pods.values()))
+
+    operator.kubectl.before = count_ready_pods
+    operator.manifest.write_text(with_setting("HOLDFASTD_LOG_FORMAT", "json"))
+    with operator.holder():
+        assert "replaced all 3 pods" in operator.plugin("update --yes")
+    assert ready_at_deletion == [3, 3, 3]
+    assert [pod.env["HOLDFASTD_LOG_FORMAT"] for pod in cluster.pods.values()] == ["json"] * 3
+
+
+def test_no_pod_is_deleted_while_the_cell_cannot_spare_one(operator):
+    """Every pod is ready, but only the leader reaches both of the others."""
+    operator.deploy()
+    one, other = {0, 1, 2} - {operator.view()["leader"] - 1}
+    operator.cluster.network.isolate(one, other)
+    wait_for(lambda: json.loads(operator.lockctl("-o json status"))["mayFail"] == 0,
+             "the cell doesn't notice the broken link", PATIENCE_S, 0.5)
+    status, last_line, replaced = update_pods(operator, attempts=2)
+    assert (status, replaced) == (1, set()) and "can't spare a voter" in last_line
+
+
+def test_a_bad_setting_breaks_one_pod_which_the_next_update_replaces_first(operator):
+    operator.deploy()
+    operator.apply(with_setting("HOLDFASTD_HEARTBEAT", "soon"))
+    status, last_line, replaced = update_pods(operator, attempts=5)
+    assert (status, replaced) == (1, {2}) and "holdfast-2 is not ready" in last_line
+
+    # With the usual order, holdfast-2 would come first anyway.
+    operator.apply(MANIFEST)
+    operator.restart(2)
+    operator.apply(with_setting("HOLDFASTD_HEARTBEAT", "soon"))
+    operator.restart(0)
+    operator.apply(MANIFEST)
+    operator.wait_until(lambda: operator.cluster.is_ready(operator.cluster.pods[2]), "no leader")
+    first = len(operator.kubectl.calls)
+    assert update_pods(operator, attempts=PATIENCE_S) == (0, "replaced all 3 pods", {0, 1, 2})
+    deleted = [call.targets[1] for call in operator.kubectl.calls[first:] if call.verb == "delete"]
+    assert deleted[0] == "holdfast-0"
+
+
+def test_update_refuses_a_manifest_that_resizes_the_cell_or_drops_tls_and_a_deleted_claim(operator):
+    operator.deploy_secured()
+    secured = operator.manifest.read_text()
+    assert "apply statefulset.yaml" in operator.changes_nothing("update --dry-run")
+    operator.manifest.write_text(secured.replace("replicas: 3", "replicas: 5"))
+    operator.refuses("update", "5 replicas")
+    for manifest in MANIFEST, secured.replace("value: required", 'value: "off"'):
+        operator.manifest.write_text(manifest)
+        operator.refuses("update", "the cell uses TLS")
+    operator.apply(MANIFEST)  # the pods still have TLS
+    operator.refuses("update", "the cell uses TLS")
+    operator.manifest.write_text(secured)
+    operator.cluster.claims[1].is_deleted = True
+    operator.refuses("update", "data-holdfast-1 is being deleted")
