@@ -84,7 +84,8 @@ spec:
                   "To restore this copy as a separate cell, run" \
                   "'kubectl holdfast recover -n $NAMESPACE --longest-ttl TTL'." \
                   "After a deliberate move, delete the StatefulSet in $recorded, wait until its" \
-                  "pods are gone, and then run the same command. See kubernetes.md" >&2
+                  "pods are gone, and then run the same command." \
+                  "With TLS, first reissue the certificate for $NAMESPACE. See kubernetes.md" >&2
                 exit 78
               fi
               pod=${POD_NAME##*-}

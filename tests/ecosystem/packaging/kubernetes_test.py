@@ -166,11 +166,13 @@ def test_a_pod_is_replaced_only_if_it_lost_its_volume_and_however_slowly(guide):
         guide.check_changes_nothing("kubectl holdfast replace holdfast-1 --discard-volume")
 
         guide.lose_volumes(1)
-        guide.cluster.wait_until("sh", "-c", "kubectl exec holdfast-0 -- lockctl members | "
-                                 "grep '^2 .* founding'")
         guide.wait_for_log(1, "another disk")
-        advice = guide.shell("ctl status || true")
-        assert "new ID" in advice and "member add" not in advice
+        if not guide.has_tls:  # with TLS, the other pods keep listing it as unreachable
+            guide.cluster.wait_until("sh", "-c", "kubectl exec holdfast-0 -- lockctl members | "
+                                     "grep '^2 .* founding'")
+        advice = guide.cluster.attempt("kubectl", "exec", "holdfast-1", "--", "lockctl",
+                                       "status").stdout
+        assert "already has a node 2" in advice and "member add" not in advice
         # Kubernetes restarts the removed node's container during the first pause, and the new node
         # could join during the second.
         guide.shell(pausing(guide, block(REPLACE).strip(), "*' delete pvc '*", "*' promote '*"))
@@ -299,6 +301,8 @@ def test_a_copied_namespace_displaces_no_voter_and_becomes_a_separate_cell(guide
         guide.check_agreement([1, 2, 3])
 
         (advice,) = re.findall("'(kubectl .*) TTL'", refusal)
+        if guide.has_tls:
+            guide.shell("ns=drill\n" + block("Enable TLS"))
         guide.shell(f"ctl key put stage later; {advice} 1s")
         in_copy = "kubectl exec -n drill holdfast-0 -- lockctl --timeout 1m"
         assert guide.shell(f"{in_copy} key get stage").strip() == "copied"
