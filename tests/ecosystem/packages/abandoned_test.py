@@ -6,6 +6,7 @@ A client keeps such a session only briefly, so a test of its reuse waits for one
 import itertools
 import json
 import threading
+import time
 
 import pytest
 
@@ -81,27 +82,25 @@ def test_the_session_of_an_acquire_that_timed_out_is_reused(start, gateway, api,
 
 
 def test_a_retry_at_the_lease_quota_waits_for_the_withdrawal(start, gateway, api, name):
-    client = start(gateway.address)
+    client, ttl, may_withdraw = start(gateway.address), next(TTLS_MS), threading.Event()
     api.open().hold(name)
+    call = client.lock(name, ttl=ttl)
+    api.wait_waiters(name)
 
-    def is_granted():
-        ttl, is_refused, since = next(TTLS_MS), threading.Event(), len(gateway.steps)
-
-        def at_the_quota(step, forward):
-            if step == "open":
-                is_refused.set()
-                return 429, b'{"error":{"code":"resourceExhausted","message":"quota"}}'
-            if step == "cancel":
-                is_refused.wait(120)
-            return forward()
-        gateway.rule = lambda step, forward: forward()
-        call = client.lock(name, ttl=ttl)
-        wait_for(lambda: "acquire" in gateway.steps[since:], "the client acquires", 60)
-        gateway.rule = at_the_quota
-        call.cancel()
-        wait_for(lambda: "cancel" in gateway.steps[since:], "the client withdraws", 60)
-        return client.lock(name + "2", ttl=ttl).reply().kind == "ok"
-    wait_for(is_granted, "the retry gets the withdrawn session", 20)
+    def at_the_quota(step, forward):
+        if step == "open":
+            return 429, b'{"error":{"code":"resourceExhausted","message":"quota"}}'
+        if step == "cancel":
+            may_withdraw.wait(120)
+        return forward()
+    gateway.rule = at_the_quota
+    call.cancel()
+    wait_for(lambda: "cancel" in gateway.steps, "the client withdraws", 60)
+    since, retry = len(gateway.steps), client.lock(name + "2", ttl=ttl)
+    wait_for(lambda: "open" in gateway.steps[since:], "the client opens a session", 60)
+    time.sleep(0.3)  # a client that doesn't wait for the withdrawal fails meanwhile
+    may_withdraw.set()
+    retry.ok()
     assert client.lock(name + "3").reply().kind == "failed"
 
 

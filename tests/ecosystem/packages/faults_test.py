@@ -1,7 +1,10 @@
 """One client of each package, behind a gateway that delays, refuses and loses what it passes."""
 
+import collections
+import contextlib
 import itertools
 import os
+import pathlib
 import signal
 import struct
 import threading
@@ -124,20 +127,35 @@ def test_cancelling_at_every_step_returns_at_once_and_leaves_nothing(
              lambda: leases_of(api, client), 20)  # an ordinary idle session would stay for 30 s
 
 
-def test_a_short_ttl_retries_early_behind_a_load_balancer(start, gateway, name):
-    """The load balancer may have chosen a frozen node. A retry is due after 0.1 s."""
-    client = start(gateway.address)
-    gateway.rule = gateway.hang
+def seconds_with_work_to_do(*pids):
+    """How long the threads of these processes have run or waited for a CPU, by thread."""
+    seconds = {}
+    for pid in pids:
+        for thread in pathlib.Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has exited
+                running_ns, waiting_ns, _ = (thread / "schedstat").read_text().split()
+                seconds[thread] = (int(running_ns) + int(waiting_ns)) / 1e9
+    return collections.Counter(seconds)
 
-    def retries_early():
-        since, began = gateway.steps.count("open"), time.monotonic()
-        call = client.lock(name, ttl=2000)
-        wait_for(lambda: gateway.steps.count("open") >= since + 2, "a retry", 60)
-        took_s = time.monotonic() - began
-        call.cancel()
-        call.reply()
-        return took_s < 0.45
-    wait_for(retries_early, "an early retry", 30, interval=0.5)
+
+def test_a_short_ttl_retries_early_behind_a_load_balancer(start, gateway, name):
+    """The load balancer may have chosen a frozen node. A retry is due after 0.1 s, not 0.5 s. Only
+    the time in which client and gateway both slept counts, so a busy machine doesn't add to it."""
+    client, arrivals = start(gateway.address), []
+    client.hold(name, ttl=600_000).release().ok()
+
+    def rule(step, forward):
+        if step != "open":
+            return forward()
+        arrivals.append(time.monotonic())
+        return gateway.hang()
+    gateway.rule = rule
+    before = seconds_with_work_to_do(client.process.pid, os.getpid())
+    began = time.monotonic()
+    client.lock(name, ttl=2000)
+    wait_for(lambda: len(arrivals) >= 2, "a retry", 60)
+    busy_s = (seconds_with_work_to_do(client.process.pid, os.getpid()) - before).total()
+    assert arrivals[1] - began - busy_s < 0.35
 
 
 def test_lost_answers_take_effect_once(start, gateway, api, name):

@@ -1,7 +1,8 @@
 """A client sends first attempts to the leader that a follower names, if it is one of its endpoints.
 
 On a busy machine any attempt may be overdue, which rightly changes the route. A test of a route
-therefore waits for one undisturbed round, which a client with the wrong behaviour never has.
+therefore waits for one undisturbed round, if a client with the wrong behaviour never has one.
+Otherwise it uses SteadyRoutes, and a single round decides.
 """
 
 import functools
@@ -86,9 +87,48 @@ class Routes:
         return str([(kind, gateway.address) for kind, gateway, _ in self.log[-20:]])
 
 
+class SteadyRoutes(Routes):
+    """Delays don't change which requests reach the leader. It is the last of six endpoints, so a
+    request without the hint gets there only after five overdue attempts."""
+
+    CHECK_S = 0.8  # the duration of the check is added to the time that a hinted attempt has
+    PATIENCE_S = 1.0  # which then reaches this maximum, for TTL_MS
+
+    def __init__(self, cell, stack, start, name):
+        super().__init__(cell, stack, start, name)
+        self.followers = [self.follower, self.other]
+        for _ in range(3):
+            alias = stack.enter_context(Gateway(self.follower.node, names_cell=True))
+            alias.leaders = self.follower.leaders
+            alias.rule = functools.partial(self._rule, alias)
+            self.followers.append(alias)
+        self.faults = {(self.leader, "check"): self._check_slowly,
+                       (self.leader, "read"): lambda _: UNAVAILABLE}
+        self.start(*self.followers, self.leader)
+        self.first = None
+
+    def _check_slowly(self, forward):
+        time.sleep(self.CHECK_S)
+        return forward()
+
+    def await_hint(self):
+        """Also until the changes are so quick that they can't have dropped the hint again."""
+        def has_hint():
+            began = time.monotonic()
+            return (self.pair() == [self.leader] * 2
+                    and time.monotonic() - began < 0.95 * self.PATIENCE_S
+                    and self.leader not in self.read())
+        wait_for(has_hint, self.__repr__, 60)
+
+
 @pytest.fixture(name="routes")
 def fixture_routes(cell, stack, start, name):
     return Routes(cell, stack, start, name)
+
+
+@pytest.fixture(name="steady")
+def fixture_steady(cell, stack, start, name):
+    return SteadyRoutes(cell, stack, start, name)
 
 
 @pytest.mark.parametrize("place", [0, 1, 2])
@@ -110,39 +150,31 @@ def test_changes_go_to_the_leader_and_renewals_stay_with_the_first_endpoint(rout
     wait_for(renews_at_the_first, routes.__repr__, 60)
 
 
-def test_a_session_is_opened_at_the_leader_after_the_idle_one_is_closed(routes, api, name):
-    client = routes.start()
-    routes.await_hint()
-    routes.faults[routes.leader, "open"] = lambda forward: forward()
-
-    def bypasses_the_follower():
-        routes.await_hint()
-        client.hold(name, ttl=3000).release().reply()
-        wait_for(lambda: all(each["ttlMs"] != 3000 for each in leases_of(api, client)),
-                 "the idle session is closed", 60)
-        since = len(routes.log)
-        client.hold(name, ttl=3000).release().reply()
-        route = routes.arrivals("open", since) + routes.arrivals("change", since)
-        return route == [routes.leader] * 3 and routes.read() == [routes.first]
-    wait_for(bypasses_the_follower, routes.__repr__, 60)
+def test_a_session_is_opened_at_the_leader_after_the_idle_one_is_closed(steady, api, name):
+    client = steady.client
+    client.hold(name, ttl=3000).release().reply()
+    steady.await_hint()
+    wait_for(lambda: all(each["ttlMs"] != 3000 for each in leases_of(api, client)),
+             "the idle session is closed", 60)
+    since, began = len(steady.log), time.monotonic()
+    client.hold(name, ttl=3000).release().reply()
+    assert steady.leader in steady.arrivals("open", since), steady
+    overdue_at = began + 0.49  # for this TTL
+    assert all(gateway is steady.leader for kind, gateway, at in steady.log[since:]
+               if kind in ("open", "change") and at < overdue_at), steady
 
 
 @pytest.mark.parametrize("fault", ["forbidden", "foreign", "overdue"])
-def test_a_bad_opening_at_the_leader_drops_the_hint_and_fails_no_call(routes, stray, name, fault):
-    client, ttls = routes.start(), itertools.count(TTL_MS + 1)
+def test_a_bad_opening_at_the_leader_drops_the_hint_and_fails_no_call(steady, stray, name, fault):
+    leader = steady.leader
     rule = {"forbidden": lambda _: (403, b'{"error":{"code":"permissionDenied","message":"no"}}'),
-            "foreign": lambda forward: forward(stray.endpoints)}.get(fault, routes.leader.hang)
-
-    def is_retried_at_the_follower():
-        routes.faults.clear()
-        routes.await_hint()
-        routes.faults = {(routes.leader, "open"): rule,
-                         (routes.leader, "check"): routes.leader.hang}
-        since = len(routes.log)
-        client.hold(name, ttl=next(ttls)).release().ok()
-        route = routes.arrivals("open", since) + routes.arrivals("change", since)
-        return route == [routes.leader] + [routes.follower] * 3
-    wait_for(is_retried_at_the_follower, routes.__repr__, 30)
+            "foreign": lambda forward: forward(stray.endpoints)}.get(fault, leader.hang)
+    steady.await_hint()
+    steady.faults.update({(leader, "open"): rule, (leader, "check"): leader.hang})
+    since = len(steady.log)
+    steady.client.hold(name, ttl=TTL_MS + 1).release().ok()
+    assert leader in steady.arrivals("open", since), steady
+    assert leader not in steady.arrivals("change", since), steady
 
 
 def test_a_short_ttl_leaves_a_distant_leader_time_to_commit(routes, name):
@@ -161,23 +193,21 @@ def test_a_short_ttl_leaves_a_distant_leader_time_to_commit(routes, name):
     assert wait_for(seconds_until_retry, "an opening is hinted", 60) > 0.24
 
 
-def test_an_overdue_renewal_at_the_leader_keeps_the_hint(routes, name):
-    client, names = routes.start(), (f"{name}/{i}" for i in itertools.count())
+def test_an_overdue_renewal_at_the_leader_keeps_the_hint(steady, name):
+    leader = steady.leader
+    steady.client.hold(name + "/renewed", ttl=12_000)
+    steady.await_hint()
+    since = len(steady.log)
 
-    def keeps_the_hint():
-        routes.faults.clear()
-        client.hold(next(names), ttl=4000)
-        routes.await_hint()
-        since = len(routes.log)
-
-        def refuse_until_the_leader_was_tried(forward):
-            return forward() if routes.leader in routes.arrivals("renew", since) else UNAVAILABLE
-        routes.faults.update({(routes.leader, "check"): lambda _: UNAVAILABLE,  # a drop is final
-                              (routes.leader, "renew"): routes.leader.hang,
-                              (routes.follower, "renew"): refuse_until_the_leader_was_tried})
-        wait_for(lambda: routes.leader in routes.arrivals("renew", since)[:-1], "a retry", 60)
-        return routes.read() == [routes.follower] and routes.pair() == [routes.leader] * 2
-    wait_for(keeps_the_hint, "the hint survives", 60)
+    def refuse_until_the_leader_was_tried(forward):
+        return forward() if leader in steady.arrivals("renew", since) else UNAVAILABLE
+    steady.faults.update({(leader, "check"): lambda _: UNAVAILABLE,  # a drop is final
+                          (leader, "renew"): leader.hang})
+    for follower in steady.followers:
+        steady.faults[follower, "renew"] = refuse_until_the_leader_was_tried
+    wait_for(lambda: leader in steady.arrivals("renew", since)[:-1], "a retry", 60)
+    assert leader not in steady.read(), steady
+    assert leader in steady.pair(), steady
 
 
 def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, routes, name):
