@@ -20,9 +20,12 @@ IS_LONG = bool(os.environ.get("HOLDFAST_LONG"))
 class Forwarding:
     """Go, Node and Java clients whose only endpoint is a follower."""
 
-    def __init__(self, commands, stack, election, ttl_s):
+    def __init__(self, commands, stack, election, ttl_s, sysctl=None):
         programs = {language: commands(language)[0] for language in ("go", "node", "java")}
         self.net = stack.enter_context(network.Network(1, 2, 3, "client"))
+        if sysctl:
+            for i in 1, 2, 3:
+                subprocess.run([*self.net.enter(i), "sysctl", "-qw", sysctl], check=True)
         self.cell = stack.enter_context(Cell(network=self.net, args=["--election", election]))
         self.leader = self.cell.wait_leader(timeout=90)
         self.cell.wait_caught_up(60)
@@ -85,13 +88,14 @@ def test_the_connection_stays_when_packets_are_suddenly_delayed(commands, stack)
 
 
 def test_the_connection_stays_while_the_leader_has_stopped_reading(commands, stack):
-    scene = Forwarding(commands, stack, election="20s", ttl_s=60)
+    small_windows = "net.ipv4.tcp_rmem=4096 16384 16384"  # which the renewals below can fill
+    scene = Forwarding(commands, stack, election="20s", ttl_s=60, sysctl=small_windows)
     waiters, port = scene.add_waiters(), scene.port()
     follower = scene.cell.nodes[scene.follower].address
     renewals = [{"sessions": [scene.api.open().id] * 1000} for _ in range(40)]
     with concurrent.futures.ThreadPoolExecutor(len(renewals)) as pool:
         scene.cell.pause(scene.leader)
-        for body in renewals:  # they fill the leader's receive window
+        for body in renewals:
             pool.submit(Api(follower, is_checked=False).once, "POST", "/v1/renew", body)
         assert scene.lost_within(10) == []
         assert port in scene.all_ports()
