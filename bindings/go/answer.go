@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// Part of the protocol: how a node's error message begins for another cell's session.
+// A node's error message for another cell's session starts with this protocol-defined text.
 const foreignSessionPrefix = "the session belongs to cell "
 
 type fields = map[string]any
 
-// change is the body of a numbered request.
+// change is the body of an acquire, release or cancel request, which has a sequence number.
 type change struct {
 	Seq    int64         `json:"seq"`
 	Locks  []lockRequest `json:"locks,omitempty"`
@@ -48,7 +48,7 @@ type holder struct {
 	}
 }
 
-// answer has the fields of all the answers that this package reads.
+// answer is a parsed response. It has the fields of all responses that this package reads.
 type answer struct {
 	Session        string
 	ValidForMs     int64
@@ -67,12 +67,12 @@ type answer struct {
 	Results        []answer
 	Error          *Error
 
-	sent    time.Duration // when the try began that got this answer
+	sent    time.Duration // when the attempt that received this response was sent
 	origin  string        // the ID of the responding node's cell, or empty if that is unknown
 	foreign error         // set in a batch's result that comes from another cell
 
 	namedLeader string // the address in the Holdfast-Leader header, which only a follower sends
-	isHinted    bool   // it comes from the leader hint instead of the preferred target
+	isHinted    bool   // it came from the leader hint instead of the preferred address
 }
 
 func (a *answer) deadline() time.Duration {
@@ -84,7 +84,7 @@ func cellOfSession(session string) string {
 	return id
 }
 
-// finalCodes are the cell's own refusals. A gateway may send the same statuses with other bodies.
+// finalCodes maps the cell's own rejections to their statuses, which a proxy may also send.
 var finalCodes = map[string]int{
 	"invalidArgument": 400, "permissionDenied": 403, "unauthenticated": 403, "notFound": 404,
 	"wouldBlock": 409, "lockDelay": 409, "deadlock": 409, "notHeld": 409, "cancelled": 409,
@@ -92,13 +92,13 @@ var finalCodes = map[string]int{
 	"resourceExhausted": 429, "internal": 500, "unsupported": 501, "compacted": 410,
 }
 
-// readAnswer fails unless the body is the word of the session's own cell, and settles the request.
+// readAnswer parses a response, and fails unless it is a final result from the client's own cell.
 // wrongCell is the result of checking the response's Holdfast-Cell header.
 func readAnswer(r request, status int, body []byte, wrongCell error) (*answer, error) {
 	got := &answer{}
 	err := json.Unmarshal(body, got)
 	if r.path == batchPath && len(got.Results) > 0 {
-		// If the whole response failed, the renewer would conclude that the address rejects batches.
+		// Mark each result instead of failing, which the renewer would take for a rejection of batches.
 		for i := range got.Results {
 			got.Results[i].foreign = checkOrigin(got.Results[i].Error, wrongCell)
 		}
@@ -136,7 +136,7 @@ func checkOrigin(refusal *Error, wrongCell error) error {
 	return nil
 }
 
-// checkRenewal fails for a refusal: another node, or a renewed certificate, may do better.
+// checkRenewal fails for any rejection except leaseNotFound, since a retry elsewhere may succeed.
 func checkRenewal(got *answer) error {
 	if got.foreign != nil {
 		return got.foreign

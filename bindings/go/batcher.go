@@ -20,11 +20,11 @@ const (
 	maxChangesBytes = 64 << 10
 )
 
-// errBatchRefused tells a race to send its change alone. No caller sees it.
+// errBatchRefused tells a race to resend its change unbatched. It never reaches a caller.
 var errBatchRefused = errors.New("the address doesn't accept batches")
 
-// batcher combines the first attempts of concurrent changes into one request. It only carries
-// them: each change keeps its own race, which decides when the attempt is overdue, and retries it.
+// batcher combines the first attempts of concurrent acquires and releases into one request. Each
+// change keeps its own race, which decides when the attempt is overdue, and retries it.
 type batcher struct {
 	cell     *cell
 	inFlight atomic.Int32 // first attempts that their races still wait for, alone or in a batch
@@ -40,7 +40,7 @@ type batch struct {
 	items   []byte // the JSON of the members' changes, separated by commas
 	ctx     context.Context
 	cancel  context.CancelFunc
-	wanted  atomic.Int32 // by this many members
+	wanted  atomic.Int32 // how many members still need the response
 }
 
 type member struct {
@@ -87,12 +87,12 @@ func batchItem(r request) []byte {
 	} else {
 		item.Release = r.body
 	}
-	text, _ := json.Marshal(&item) // it has only strings, numbers and lists
+	text, _ := json.Marshal(&item) // can't fail: only strings, numbers and lists
 	return text
 }
 
-// has is true only if a retry has overtaken a pending first attempt. The cell would reject the
-// session's next change in the same batch.
+// has reports whether the batch has a change of this session, as when a retry has overtaken a
+// pending first attempt. The cell would reject a second change of the session in the same batch.
 func (b *batch) has(session string) bool {
 	for _, m := range b.members {
 		if m.race.session == session {
@@ -115,8 +115,8 @@ func (b *batch) add(m member, item []byte) {
 	}
 }
 
-// send waits for no timer and for no response, but only for the goroutines that are ready to run.
-// Those that one response has woken thus share the next request.
+// send lets runnable goroutines add their changes, and then sends the batch, without any timer.
+// Callers that were woken by the same response thus share the next request.
 func (b *batcher) send(to target, full *batch) {
 	defer full.cancel()
 	b.mutex.Lock()
@@ -187,7 +187,7 @@ func splitResults(whole response, changes int) ([]response, error) {
 	isUnavailable := isValid && whole.status == http.StatusServiceUnavailable &&
 		body.Error != nil && body.Error.Code == "unavailable"
 	if !hasResults && !isUnavailable && whole.wrongCell == nil {
-		// Also for a proxy's own 503, which is how haproxy rejects a path that it doesn't route.
+		// This includes a proxy's own 503, which is how HAProxy rejects a path that it doesn't route.
 		return nil, errBatchRefused
 	}
 	results := make([]response, changes)

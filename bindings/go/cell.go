@@ -11,21 +11,21 @@ import (
 
 const (
 	giveUpAfter = 30 * time.Second
-	// So many sessions open or close at once. A larger burst would slow the answers down, and each
-	// slow answer brings further tries.
+	// The most concurrent requests that open or close sessions. A larger burst would slow down the
+	// responses, and each slow response causes retries.
 	maxOpenings = 64
-	// So many other requests start at once, long polls aside. Each may need a new connection.
+	// The most other requests that start at once, except long polls. Each may need a new connection.
 	maxStarts = 128
 )
 
-// cell sends requests to the endpoints, and knows which cell they belong to.
+// cell sends requests to the endpoints, and tracks which cell they belong to.
 type cell struct {
 	endpoints   []*endpoint
-	ctx         context.Context // ends with the client, and with it all requests
+	ctx         context.Context // cancelled when the client closes, which cancels all requests
 	cancel      context.CancelFunc
 	openings    chan struct{}
 	starts      chan struct{}
-	pool        pool // for all requests but the renewer's
+	pool        pool // connections for all requests except the renewer's
 	hint        leaderHint
 	batcher     *batcher
 	budget      retryBudget
@@ -33,13 +33,13 @@ type cell struct {
 	renewer     *renewer
 	log         *logger
 	owner       fields
-	named       string // by cell:ID, or empty
+	named       string // the cell ID pinned with cell:ID, or empty
 
 	mutex     sync.Mutex
-	preferred target        // gets the first try of a request
-	renewedAt time.Duration // when the preferred target last extended a lease
-	failure   error         // of the last try, unless an answer has come since
-	id        string        // empty until a survey has confirmed it
+	preferred target        // the address that requests try first
+	renewedAt time.Duration // when the preferred address last extended a lease
+	failure   error         // the last attempt's error, cleared by any response
+	id        string        // the cell's ID; empty until a survey has confirmed it
 	survey    *survey
 }
 
@@ -47,28 +47,28 @@ type request struct {
 	method, path string
 	body         any
 	ttl          time.Duration
-	wait         time.Duration       // for so long the node may keep the request on purpose
-	check        func(*answer) error // an answer that fails it counts as none
-	givesUp      bool                // when every address refuses TLS
-	// Only for a request that opens a session. It gets the answers that don't count.
+	wait         time.Duration       // how long the node may hold the request open
+	check        func(*answer) error // if it returns an error, the attempt has failed
+	givesUp      bool                // fail at once if TLS is rejected and no address responds
+	// unused receives the discarded responses. It is set only for a request that opens a session.
 	unused func(*answer)
-	// If it is set and the caller has given up, it gets the first successful answer instead.
+	// late, if set, receives the first successful response after the caller has given up.
 	late func(*answer)
-	// Only for the first request of an acquire or a release. Its first attempt may be sent to the
-	// leader, and may be part of a batch.
+	// session is set only for the first request of an acquire or a release, whose first attempt may be
+	// sent to the leader hint, and may be batched.
 	session string
 
 	acceptsAnyCell bool // the Holdfast-Cell header isn't checked
-	needsOrigin    bool // if that header is missing, the address is asked for its cell
+	needsOrigin    bool // without that header, ask the address for its cell ID
 	leavesNoOrphan bool // all attempts are cancelled when the request returns
 }
 
 func (r request) opensSession() bool { return r.unused != nil }
 
-// isPoll is true for the requests of an observer or a queued acquire that wait for news.
+// isPoll reports whether this is an observer's or a queued acquire's poll for a change.
 func (r request) isPoll() bool { return r.wait > 0 && r.session == "" }
 
-// withWait returns the request for one attempt, which the node may keep open for that long.
+// withWait returns a copy of the request that the node may hold open for the given time.
 func (r request) withWait(wait time.Duration) request {
 	if r.method == http.MethodGet {
 		r.path += fmt.Sprintf("&waitMs=%d", wait.Milliseconds())
@@ -121,7 +121,7 @@ func (c *cell) close() {
 	c.renewer.pool.closeIdle()
 }
 
-// targets appends them to all.
+// targets appends the addresses of all endpoints to all.
 func (c *cell) targets(all []target) []target {
 	for _, e := range c.endpoints {
 		all = e.targets(c.ctx, all)
@@ -135,7 +135,7 @@ func (c *cell) lastFailure() error {
 	return c.failure
 }
 
-// preferredAndNext needs the mutex.
+// preferredAndNext returns the preferred address and the next one. The caller must hold c.mutex.
 func (c *cell) preferredAndNext() (target, target) {
 	all := c.targets(make([]target, 0, 8))
 	for i, each := range all {
@@ -146,7 +146,7 @@ func (c *cell) preferredAndNext() (target, target) {
 	return all[0], all[1%len(all)]
 }
 
-// choose gives the preferred target, unless the last try has missed there.
+// choose returns the preferred address, or the next one if the previous attempt went there.
 func (c *cell) choose(missed target) target {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -157,7 +157,7 @@ func (c *cell) choose(missed target) target {
 	return preferred
 }
 
-// moveOnFrom stays with a target that has renewed since then: it is only slow, and a move dials.
+// moveOnFrom prefers the address after t, unless t has renewed a lease since, and so is only slow.
 func (c *cell) moveOnFrom(t target, since time.Duration) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -166,7 +166,7 @@ func (c *cell) moveOnFrom(t target, since time.Duration) {
 	}
 }
 
-// noteAnswer prefers only a target that renews. A read or a refusal may come from one that can't.
+// noteAnswer prefers t only if it renewed a lease. A node that serves a read may be unable to.
 func (c *cell) noteAnswer(t target, hasRenewed bool) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -184,7 +184,7 @@ func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	c.hint.drop(t)
 	if isForeign(err) || c.mayBeStranger(err) {
-		p.closeIdle() // a balancer may give a new connection to another node
+		p.closeIdle() // a load balancer may route a new connection to another node
 	}
 	if isOutOfDescriptors(err) {
 		c.descriptors.beginShortage()
@@ -194,12 +194,12 @@ func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.mayBeStranger(err) || !c.mayBeStranger(c.failure) { // that one says most
+	if c.mayBeStranger(err) || !c.mayBeStranger(c.failure) { // a wrong-cell error explains more
 		c.failure = err
 	}
 }
 
-// ask repeats a request until the cell answers it, or one of the two contexts ends.
+// ask retries a request until the cell responds, or either context is cancelled.
 func (c *cell) ask(ctx, other context.Context, r request) (*answer, error) {
 	if r.wait > shortWait {
 		return c.race(ctx, other, r)
@@ -220,7 +220,7 @@ func (c *cell) ask(ctx, other context.Context, r request) (*answer, error) {
 	return c.race(ctx, other, r)
 }
 
-// askInTurn is ask for the requests that open and close sessions.
+// askInTurn sends a request that opens or closes a session, within the limit of maxOpenings.
 func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 	select {
 	case c.openings <- struct{}{}:
@@ -231,7 +231,7 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 	}
 }
 
-// askOrGiveUp is askInTurn for a request that no lease limits. A refusal is an error too.
+// askOrGiveUp is like askInTurn, but fails after giveUpAfter, and returns a rejection as an error.
 func (c *cell) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
 	patient, cancel := context.WithTimeout(ctx, giveUpAfter)
 	defer cancel()

@@ -9,32 +9,32 @@ import (
 )
 
 const (
-	// An idle session is kept for its TTL, and at most for so long.
+	// An idle session stays in the pool for its TTL, but no longer than this.
 	longestIdle = 30 * time.Second
-	// The same for one whose caller has given up. Without it, a deadline that leaves no time for an
-	// opening would make every later call time out too.
+	// How long the session of a cancelled acquire stays in the pool. If it were closed, calls whose
+	// deadline is too short to open a session would all time out.
 	longestSpare = 5 * time.Second
-	// Meanwhile the session's renewals may keep a grant that nobody saw.
+	// Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 	withdrawWithin = 5 * time.Second
 )
 
-// Client takes locks from one cell. All goroutines may share it. Each hold has a session to itself,
-// so two goroutines exclude each other as two machines do.
+// Client acquires locks from one cell. It is safe for concurrent use. Each grant has its own
+// session, so two goroutines exclude each other just as two machines do.
 type Client struct {
 	cell    *cell
-	ctx     context.Context // ends when Close begins
+	ctx     context.Context // cancelled when Close begins
 	cancel  context.CancelFunc
-	pending sync.WaitGroup // calls of Lock, and sessions that aren't deleted yet
+	pending sync.WaitGroup // counts acquires in progress, and sessions that aren't deleted yet
 
 	mutex sync.Mutex
 	idle  map[terms][]*Session // the most recently used one is last
 	held  map[*Session]bool
-	calls list.List // of context.CancelFunc: Close cancels the calls that are under way
+	calls list.List // the context.CancelFunc of each call in progress, for Close
 
-	withdrawal chan struct{} // closed when the latest one is complete; nil before the first
+	withdrawal chan struct{} // closed when the latest withdrawal finishes; nil before the first
 }
 
-// Connect checks the configuration. It sends nothing: the first lock does.
+// Connect validates the configuration and returns a client. It sends no request.
 func Connect(config Config) (*Client, error) {
 	cell, err := newCell(config)
 	if err != nil {
@@ -45,19 +45,19 @@ func Connect(config Config) (*Client, error) {
 	return c, nil
 }
 
-// Lock waits for the lock. It returns as soon as ctx ends, and with [ErrUnavailable] if the cell
-// opens no session for 30 s. The grant keeps the values of ctx, but doesn't end with it.
+// Lock waits for the lock until ctx is done. It returns [ErrUnavailable] if it can't open a session
+// for 30 s. The grant's context has the values of ctx, but isn't cancelled with it.
 func (c *Client) Lock(ctx context.Context, name string, opts ...Option) (*Grant, error) {
 	return c.lock(ctx, name, true, opts)
 }
 
-// TryLock is Lock that returns [ErrLocked] instead of waiting for a holder.
+// TryLock is like [Client.Lock], but returns [ErrLocked] instead of waiting if the lock is held.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...Option) (*Grant, error) {
 	return c.lock(ctx, name, false, opts)
 }
 
-// Close ends all waits, observers and holds. It gives the cell 10 s; what is left then expires by
-// itself.
+// Close cancels all waits and observers, and releases all locks. It waits up to 10 s for the cell.
+// Any sessions that are still open then expire.
 func (c *Client) Close() error {
 	c.mutex.Lock()
 	c.cancel()
@@ -107,7 +107,7 @@ func (c *Client) acquire(ctx context.Context, o *options, wait bool) (*Grant, er
 		switch {
 		case err != nil && c.ctx.Err() != nil:
 			return nil, ErrClosed
-		case !errors.Is(err, ErrLost): // a waiter that lost its session queues again
+		case !errors.Is(err, ErrLost): // if the session was lost during the wait, queue again
 			return g, err
 		}
 	}
@@ -171,7 +171,7 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 	return nil, err
 }
 
-// session tries again after a withdrawal, whose session may be what has exhausted the lease quota.
+// session retries a quota error once, after the latest withdrawal has freed its session.
 func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
 	c.mutex.Lock()
 	withdrawal := c.withdrawal
@@ -188,7 +188,7 @@ func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
 	}
 }
 
-// reuseOrOpen takes the newest idle session, so that those of a burst end.
+// reuseOrOpen prefers the most recently used idle session, so that surplus sessions time out.
 func (c *Client) reuseOrOpen(ctx context.Context, t terms) (*Session, error) {
 	files := c.cell.pool.credentials.current()
 	c.mutex.Lock()
@@ -198,7 +198,7 @@ func (c *Client) reuseOrOpen(ctx context.Context, t terms) (*Session, error) {
 			c.mutex.Unlock()
 			return s, nil
 		}
-		c.discard(s, false) // a ban of the replaced certificate would end it
+		c.discard(s, false) // banning the old certificate would revoke it
 	}
 	c.mutex.Unlock()
 	l, err := openLease(ctx, c.cell, t, c.adopt)
@@ -209,7 +209,7 @@ func (c *Client) reuseOrOpen(ctx context.Context, t terms) (*Session, error) {
 	return newSession(l), nil
 }
 
-// adopt keeps the lease of an abandoned opening once its cell is confirmed.
+// adopt pools a lease that opened after its caller gave up, once its cell is confirmed.
 func (c *Client) adopt(l *lease) {
 	if !c.enter() {
 		l.closeUnused()
@@ -228,8 +228,8 @@ func (c *Client) adopt(l *lease) {
 	}()
 }
 
-// recycle keeps the session of an abandoned acquire once that is withdrawn. The cancel has a higher
-// seq, so the cell rejects any copy of the acquire that arrives later.
+// recycle withdraws a cancelled acquire, and then returns its session to the pool. The cancel
+// request has a higher seq, so the cell rejects any copy of the acquire that arrives later.
 func (c *Client) recycle(s *Session) {
 	withdrawal := make(chan struct{})
 	c.mutex.Lock()
@@ -247,7 +247,7 @@ func (c *Client) recycle(s *Session) {
 	}()
 }
 
-// keepIdle takes a session that surely holds nothing and waits for nothing.
+// keepIdle returns a session to the pool. It must hold no lock and have no queued acquire.
 func (c *Client) keepIdle(s *Session, longest time.Duration) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -269,7 +269,7 @@ func (c *Client) keepIdle(s *Session, longest time.Duration) {
 	})
 }
 
-// takeIdle needs the mutex.
+// takeIdle removes an idle session from the pool. The caller must hold c.mutex.
 func (c *Client) takeIdle(t terms, i int) *Session {
 	s := c.idle[t][i]
 	s.idle.Stop()
@@ -279,7 +279,7 @@ func (c *Client) takeIdle(t terms, i int) *Session {
 	return s
 }
 
-// takeHeld is false if Close has taken the session first.
+// takeHeld removes s from c.held. It returns false if Close has already removed it.
 func (c *Client) takeHeld(s *Session) bool {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -288,15 +288,15 @@ func (c *Client) takeHeld(s *Session) bool {
 	return found
 }
 
-// discard ends a session in the background. mayHold says that an acquire's outcome is unknown.
+// discard closes a session in the background. mayHold means that an acquire's outcome is unknown.
 func (c *Client) discard(s *Session, mayHold bool) {
 	s.lease.end(ErrClosed)
 	go func() {
 		defer c.pending.Done()
-		ctx, cancel := context.WithTimeout(c.cell.ctx, s.lease.ttl) // then it has expired
+		ctx, cancel := context.WithTimeout(c.cell.ctx, s.lease.ttl) // by then the lease has expired
 		defer cancel()
 		if mayHold && s.lease.minHold > 0 {
-			_ = s.withdraw(ctx) // a grant that nobody saw must not stay for the minimum hold
+			_ = s.withdraw(ctx) // an unreported grant must not stay for the minimum hold time
 		}
 		_ = s.delete(ctx)
 	}()

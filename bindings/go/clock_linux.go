@@ -6,8 +6,8 @@ import (
 	"unsafe"
 )
 
-// now reads CLOCK_BOOTTIME. Go's own monotonic clock stands still while the machine sleeps, but
-// the cell's leases run on.
+// now reads CLOCK_BOOTTIME. Go's own monotonic clock stops while the machine is suspended, but the
+// cell's leases keep running.
 func now() time.Duration {
 	const clockBoottime = 7
 	var reading syscall.Timespec

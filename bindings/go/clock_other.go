@@ -13,8 +13,8 @@ var clock = struct {
 	elapsed time.Duration
 }{last: time.Now()}
 
-// now follows the faster of the monotonic clock and the wall clock. The former may stand still
-// while the machine sleeps, so a jump of the latter counts as sleep.
+// now advances with the faster of the monotonic clock and the wall clock. The monotonic clock may
+// stop while the machine is suspended, so a forward jump of the wall clock counts as a suspension.
 func now() time.Duration {
 	clock.Lock()
 	defer clock.Unlock()

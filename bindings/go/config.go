@@ -17,26 +17,25 @@ const rereadFilesEvery = time.Second
 
 var (
 	fileSettings = [3]string{"CACert (HOLDFAST_CACERT)", "Cert (HOLDFAST_CERT)", "Key (HOLDFAST_KEY)"}
-	// PEM, or the base64 of PEM or DER.
+	// mayBeAKey matches key material given instead of a file name: PEM, or base64 of PEM or DER.
 	mayBeAKey = regexp.MustCompile(`\n|-----|(M[C-I]|LS0t)[\w+/=-]{58}|[\w+/=]{150}`)
 )
 
-// Config says where the cell is. The environment fills the fields that are empty.
+// Config specifies how to reach the cell. Empty fields default to environment variables.
 type Config struct {
-	// Endpoints are HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with
-	// several addresses means all of them. cell:ID bars other cells. Default: HOLDFAST_ENDPOINTS.
+	// Endpoints lists nodes or a load balancer, as HOST:PORT, URLs or unix:PATH. All addresses of a
+	// host name are used. An entry cell:ID pins the cell. The default is HOLDFAST_ENDPOINTS.
 	Endpoints []string
 
-	// CACert, Cert and Key name PEM files, which are read again when they are renewed. The
-	// defaults are HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY. With any of them, HOST:PORT
-	// means HTTPS.
+	// CACert, Cert and Key are paths of PEM files, which are reloaded when they change. The defaults
+	// are HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY. If any is set, HOST:PORT means HTTPS.
 	CACert, Cert, Key string
 
-	// TLS is used instead of those files.
+	// TLS, if set, is used instead of CACert, Cert and Key.
 	TLS *tls.Config
 
-	// Logf gets a line for an overdue renewal, a lost lock, an observer without a response and a
-	// doubtful setting. The default is log.Printf. No lock suffers if it blocks or panics.
+	// Logf receives warnings about overdue renewals, lost locks, observers without a response and
+	// suspicious settings. The default is log.Printf. Locks are unaffected if it blocks or panics.
 	Logf func(format string, args ...any)
 }
 
@@ -65,14 +64,14 @@ func splitEndpoints(text string) []string {
 	return strings.Fields(strings.ReplaceAll(text, ",", " "))
 }
 
-// credentials keeps the TLS configuration in step with its files.
+// credentials holds the TLS configuration, and reloads it when its PEM files change.
 type credentials struct {
 	files [3]string // the CA, the certificate and the key
 
 	mutex    sync.Mutex
 	contents [3][]byte
 	readAt   time.Duration
-	config   *tls.Config // nil: there is none
+	config   *tls.Config // nil if TLS is not configured
 }
 
 func newCredentials(config Config) (*credentials, error) {
@@ -86,12 +85,12 @@ func newCredentials(config Config) (*credentials, error) {
 	return c, c.read()
 }
 
-// current returns another pointer once the files have changed.
+// current returns the TLS configuration. A reload creates a new pointer.
 func (c *credentials) current() *tls.Config {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if now()-c.readAt >= rereadFilesEvery {
-		_ = c.read() // in the middle of a renewal the files don't fit, and the old ones serve on
+		_ = c.read() // the files may not match during a rotation, so keep the old ones
 	}
 	return c.config
 }
@@ -125,7 +124,7 @@ func (c *credentials) read() (err error) {
 			return fmt.Errorf("%s and %s: %w", c.files[1], c.files[2], err)
 		}
 		if c.config != nil && worth(pair) < worth(c.config.Certificates[0]) {
-			return nil // the issuer's clock may be ahead
+			return nil // keep the old certificate if its dates are better: the issuer's clock may be ahead
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}
@@ -133,7 +132,8 @@ func (c *credentials) read() (err error) {
 	return nil
 }
 
-// worth is 0 before a chain is valid, 2 while it is, and 1 afterwards: it still renews then (A11).
+// worth is 0 for a chain that isn't valid yet, 1 if it has expired, and 2 if it is valid. An
+// expired certificate can still renew leases (A11).
 func worth(chain tls.Certificate) int {
 	result := 2
 	for i, der := range chain.Certificate {
@@ -148,15 +148,15 @@ func worth(chain tls.Certificate) int {
 
 func readPEM(setting, file string) ([]byte, error) {
 	text, err := os.ReadFile(file)
-	if err != nil && mayBeAKey.MatchString(file) { // the error quotes the name, and ends up in a log
+	if err != nil && mayBeAKey.MatchString(file) { // err would leak the key into a log
 		return nil, fmt.Errorf("%s must name a PEM file, not contain the PEM text: %w",
 			setting, errors.Unwrap(err))
 	}
-	// A block must begin a line, but a BOM may be in the way, or a file without its last newline.
+	// A PEM block must start a line, but may follow a BOM or a concatenated file without a newline.
 	return bytes.ReplaceAll(text, []byte("-----BEGIN"), []byte("\n-----BEGIN")), err
 }
 
-// isTLSRefusal is true if one side has refused the other's certificate or protocol.
+// isTLSRefusal reports whether either side rejected the other's certificate or protocol.
 func isTLSRefusal(err error) bool {
 	// Go 1.19 has no common type for these errors.
 	return strings.Contains(err.Error(), "x509: ") || strings.Contains(err.Error(), "tls: ")

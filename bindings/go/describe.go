@@ -9,19 +9,19 @@ import (
 
 // LockInfo is the state of a lock at one moment. A free lock has no holders.
 type LockInfo struct {
-	Holders []Holder // in the order of their grants
+	Holders []Holder // in the order in which they were granted
 	Waiters int
 }
 
-// Holder is one hold of a lock, by any client.
+// Holder describes one current holder of a lock.
 type Holder struct {
 	Token  uint64
 	Owner  Owner
 	Reason string
 }
 
-// Describe says who holds a lock, and how many wait for it. That may change at once, so only a
-// [Grant] allows a write. It returns [ErrUnavailable] if the cell doesn't answer for 30 s.
+// Describe returns a lock's holders and number of waiters. These may change at any time, so only a
+// [Grant] allows a write. It returns [ErrUnavailable] if the cell doesn't respond for 30 s.
 func (c *Client) Describe(ctx context.Context, name string) (LockInfo, error) {
 	asked := lockRead(name)
 	asked.acceptsAnyCell = true
@@ -62,7 +62,7 @@ func lockRead(name string) request {
 	return request{
 		method: http.MethodGet, path: "/v1/lock?name=" + url.QueryEscape(name), ttl: defaultTTL,
 		check: func(got *answer) error {
-			if got.Error == nil && got.Name != name { // a gateway's {} must not read as "free"
+			if got.Error == nil && got.Name != name { // a proxy's empty response is not a free lock
 				return errors.New("the response doesn't describe the requested lock")
 			}
 			return nil

@@ -14,23 +14,23 @@ const (
 	shortageLasts        = time.Minute
 	longPollsInAShortage = 8
 	maxOrphans           = 64
-	rightOfWayBeats      = 10 // or until a renewal is answered
+	rightOfWayBeats      = 10 // or until a renewal succeeds
 
-	// Polls yield to starved requests, except for the first pollWindow of each pollCycle.
+	// While another request lacks a descriptor, polls run only in one pollWindow per pollCycle.
 	pollCycle  = 6 * time.Second
-	pollWindow = time.Second // a postponed poll asks again within this time
+	pollWindow = time.Second // a postponed poll retries within this time
 )
 
-// descriptors knows the connections that a client can do without.
+// descriptors tracks the connections that can be closed when file descriptors run out.
 type descriptors struct {
 	mutex      sync.Mutex
-	tries      list.List // of *raceTry, under way
+	tries      list.List // the *raceTry of each attempt in flight
 	orphans    []*raceTry
-	waiters    list.List // of *Session and *observer, the oldest first
+	waiters    list.List // each waiting *Session and *observer, oldest first
 	shortUntil time.Duration
 	quietUntil time.Duration
 
-	starved atomic.Int32 // races that the polls make way for: see race.setStarved
+	starved atomic.Int32 // how many requests lack a descriptor: see race.setStarved
 }
 
 func isOutOfDescriptors(err error) bool {
@@ -48,7 +48,7 @@ func (d *descriptors) enter(into *list.List, value any) (leave func()) {
 	}
 }
 
-// addOrphan lets a try go on after its race, and hangs up the oldest such try.
+// addOrphan lets an attempt continue after its race. Above the limit, it cancels the oldest one.
 func (d *descriptors) addOrphan(t *raceTry) {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
@@ -58,7 +58,7 @@ func (d *descriptors) addOrphan(t *raceTry) {
 	}
 }
 
-// beginShortage hangs up the long polls and the overdue tries. A waiter keeps its place.
+// beginShortage cancels long polls and overdue attempts. Waiters keep their places in the queues.
 func (d *descriptors) beginShortage() {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
@@ -71,7 +71,7 @@ func (d *descriptors) beginShortage() {
 	}
 }
 
-// giveWay leaves all descriptors to the renewer for a while. Polls would take each that comes free.
+// giveWay pauses all requests except renewals, so that the renewer can get a file descriptor.
 func (d *descriptors) giveWay(until time.Duration) {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
@@ -93,9 +93,9 @@ func (d *descriptors) isGivingWay() bool {
 	return d.quietUntil != 0 && now() < d.quietUntil
 }
 
-// postponesPolls is true while a request is starved, except in a recurring window. Without that
-// window, continuous load would keep a waiter from ever learning of its grant. All polls share it,
-// so that starved requests have the remaining time to themselves, however many waiters there are.
+// postponesPolls returns true while another request lacks a file descriptor, except in a recurring
+// window. Without the window, a waiter might never learn of its grant under continuous load. All
+// polls share one window, so other requests get the remaining time however many waiters there are.
 func (d *descriptors) postponesPolls() bool {
 	return d.starved.Load() > 0 && now()%pollCycle >= pollWindow
 }
@@ -106,8 +106,8 @@ func (d *descriptors) stopGivingWay() {
 	d.quietUntil = 0
 }
 
-// nextWait says how long the node may keep the waiter's next request. While descriptors are short,
-// most waiters sleep here instead.
+// nextWait returns how long the node may hold the waiter's next poll open. While descriptors are
+// short, most waiters sleep here instead, and then poll briefly.
 func (d *descriptors) nextWait(ctx context.Context, waiter any, most time.Duration) time.Duration {
 	if d.mayPollLong(waiter) {
 		return most

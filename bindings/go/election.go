@@ -9,7 +9,7 @@ const electionKind = "election"
 
 // Leader is the leader of an election at one moment.
 type Leader struct {
-	// Value is what the leader has published. It has the exact bytes, which need not be UTF-8.
+	// Value is the exact bytes that the leader has published, which need not be UTF-8.
 	Value string
 	// Token identifies the term. It is a fencing token, and is greater for each new leader.
 	Token uint64
@@ -23,7 +23,7 @@ type Leader struct {
 // the leadership. As with [Client.Lock], ctx limits only the wait.
 //
 // An election has one leader and one name, so [WithShared], [WithNames], [WithCapacity] and
-// [WithPermits] give an [Error] with the code invalidArgument. So does a name that is in use as a
+// [WithPermits] cause an [Error] with the code invalidArgument. So does a name that is in use as a
 // lock or a semaphore.
 func (c *Client) Campaign(ctx context.Context, name, value string, opts ...Option) (*Grant, error) {
 	o, err := newOptions(name, opts)
@@ -77,7 +77,7 @@ func (a *answer) leader() *Leader {
 	return leader
 }
 
-// confirmOrigin lets a client's first read establish its cell, as its first lock would.
+// confirmOrigin binds the client to the cell that served its first read, as a first lock would.
 func (c *cell) confirmOrigin(ctx context.Context, got *answer) error {
 	if got.origin == "" {
 		return nil

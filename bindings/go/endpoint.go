@@ -18,8 +18,8 @@ const (
 	resolveEvery = 2 * time.Second
 )
 
-// After "cell:" comes a port, which makes it a host, or an id, or a mistake.
-// A "cell=" that withCanonicalCell has left is a mistake too.
+// cellItem matches "cell:" with a port (a host named cell), with a cell ID, or with anything else,
+// which is an error. A "cell=" that withCanonicalCell didn't rewrite is an error too.
 var cellItem = regexp.MustCompile(`^cell:(?:(0*\d{1,5})(?:/|$)|([0-9a-fA-F]{16})$|)|^(?i:cell=)`)
 
 var (
@@ -33,7 +33,7 @@ type endpoint struct {
 	url      *url.URL
 	port     string
 	socket   string        // the path, if it is a unix socket
-	resolved chan struct{} // closed after the first look-up
+	resolved chan struct{} // closed after the first DNS lookup
 
 	mutex     sync.Mutex
 	addresses []string
@@ -49,13 +49,13 @@ type target struct {
 
 // withCanonicalCell rewrites "cell ID" and "cell=ID" in a list of endpoints as cell:ID.
 func withCanonicalCell(list string) string {
-	for pastedCell.MatchString(list) { // one pass skips a match that shares its separator
+	for pastedCell.MatchString(list) { // adjacent matches share a separator, so one pass misses some
 		list = pastedCell.ReplaceAllString(list, "${1}cell:${2}${3}")
 	}
 	return list
 }
 
-// takeCell parts the addresses from the id that cell:ID names, which is empty if there is none.
+// takeCell separates the addresses from the ID in a cell:ID entry. The ID is empty without one.
 func takeCell(texts []string) (addresses []string, id string, err error) {
 	for _, text := range texts {
 		if item := cellItem.FindStringSubmatch(text); item == nil || item[1] != "" {
@@ -92,13 +92,13 @@ func newEndpoint(text string, hasTLS bool) (*endpoint, error) {
 	}
 	e.addresses = []string{e.url.Hostname()}
 	if e.socket != "" || net.ParseIP(e.url.Hostname()) != nil {
-		e.resolving = true // for ever: there is nothing to look up
+		e.resolving = true // stays set: a socket or an IP address needs no lookup
 		close(e.resolved)
 	}
 	return e, nil
 }
 
-// isEndpointURL refuses the typing errors that package url lets pass.
+// isEndpointURL rejects common typos that url.Parse accepts.
 func isEndpointURL(u *url.URL) bool {
 	host := u.Hostname()
 	port, err := strconv.ParseUint(u.Port(), 10, 16)
@@ -108,7 +108,7 @@ func isEndpointURL(u *url.URL) bool {
 		(u.Port() == "" || err == nil && port != 0)
 }
 
-// targets never waits for DNS, because a renewal must not. It appends the last known addresses.
+// targets appends the last known addresses. It never waits for DNS, which would delay renewals.
 func (e *endpoint) targets(ctx context.Context, all []target) []target {
 	e.mutex.Lock()
 	defer e.mutex.Unlock()
@@ -139,7 +139,7 @@ func (e *endpoint) resolve(ctx context.Context) {
 	sort.Strings(addresses)
 	e.mutex.Lock()
 	defer e.mutex.Unlock()
-	if err == nil && len(addresses) > 0 { // under "hosts: files", Go 1.19 may give neither
+	if err == nil && len(addresses) > 0 { // with "hosts: files", Go 1.19 may return nil, nil
 		e.addresses = addresses
 	}
 	if e.resolveAt == 0 {

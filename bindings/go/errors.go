@@ -8,17 +8,17 @@ import (
 
 // Test for these with [errors.Is]. The returned error also wraps its cause, if one is known.
 var (
-	// ErrLocked says that TryLock found the lock taken.
+	// ErrLocked means that TryLock found the lock held.
 	ErrLocked = errors.New("holdfast: the lock is taken")
-	// ErrLost says that a hold or a session has ended without a release.
+	// ErrLost means that a lock or a session was lost before it was released.
 	ErrLost = errors.New("holdfast: the lock was lost")
-	// ErrUnavailable says that the cell didn't answer, or that the endpoints show two cells.
+	// ErrUnavailable means that the cell didn't respond, or that the endpoints lead to two cells.
 	ErrUnavailable = errors.New("holdfast: the cell is unavailable")
-	// ErrClosed says that the client or the session is closed.
+	// ErrClosed means that the client or the session is closed.
 	ErrClosed = errors.New("holdfast: the client or session is closed")
 )
 
-// Error is a refusal by the cell. The codes are those of the HTTP API.
+// Error reports a rejected request. Code is an error code of the HTTP API.
 type Error struct{ Code, Message string }
 
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
@@ -57,7 +57,7 @@ func nameLoss(lock string, err error) error {
 	return rewordLoss("holdfast: lost lock %q", lock, err)
 }
 
-// nameFailedAcquire is nameLoss for a lock that the lost session was to acquire.
+// nameFailedAcquire rewords an [ErrLost] for a session that was lost while it acquired the lock.
 func nameFailedAcquire(lock string, err error) error {
 	return rewordLoss("holdfast: can't acquire lock %q because the session was lost", lock, err)
 }

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Grant is one hold of a lock, or of several that were taken together. Any goroutine may use it.
+// Grant is a held lock, or several that were acquired together. It is safe for concurrent use.
 type Grant struct {
 	client  *Client
 	session *Session
 	holds   []hold
 	ctx     context.Context
 	cancel  context.CancelFunc
-	caller  context.Context // only for its values
+	caller  context.Context // the context passed to Lock, used only for its values
 
 	release  sync.Once
 	released error
@@ -43,10 +43,10 @@ func (g *Grant) logIfLost(err error) {
 	}
 }
 
-// Token is the fencing token of the first name. Give it to what you write to.
+// Token returns the fencing token of the first lock. Send it with every write that the lock guards.
 func (g *Grant) Token() uint64 { return g.holds[0].Token }
 
-// Tokens has the token of each name.
+// Tokens returns the fencing token of each lock, by name.
 func (g *Grant) Tokens() map[string]uint64 {
 	tokens := map[string]uint64{}
 	for _, h := range g.holds {
@@ -55,17 +55,17 @@ func (g *Grant) Tokens() map[string]uint64 {
 	return tokens
 }
 
-// PermitNumbers says which permits of a semaphore this grant has. They count from 0.
+// PermitNumbers returns the numbers of the semaphore permits that this grant holds, from 0.
 func (g *Grant) PermitNumbers() []int { return append([]int(nil), g.holds[0].PermitNumbers...) }
 
-// Held is true while the lock is certainly held. It needs no network, and false is final.
+// Held reports whether the lock is certainly held. It sends no request. Once false, it stays false.
 func (g *Grant) Held() bool { return g.session.lease.err() == nil && g.ctx.Err() == nil }
 
-// Context ends when the lock is lost or released. Release then says why it was lost. It has the
-// values of the context that the lock was taken with.
+// Context returns a context that is cancelled when the lock is lost or released. After a loss,
+// Release returns the cause. The context has the values of the one that was passed to Lock.
 func (g *Grant) Context() context.Context { return grantContext{g.ctx, g} }
 
-// grantContext looks at the clock when it is asked: after a pause, the timer may not have run yet.
+// grantContext checks the lease's deadline in Err: after a pause, the timer may not have fired yet.
 type grantContext struct {
 	context.Context
 	grant *Grant
@@ -76,7 +76,7 @@ func (c grantContext) Err() error {
 	return c.Context.Err()
 }
 
-// Value asks the grant's own context first: package context finds a parent's cancellation by a key.
+// Value tries the grant's own context first, because package context finds a parent through Value.
 func (c grantContext) Value(key any) any {
 	if own := c.Context.Value(key); own != nil {
 		return own
@@ -84,9 +84,9 @@ func (c grantContext) Value(key any) any {
 	return c.grant.caller.Value(key)
 }
 
-// Release gives the lock back. It returns [ErrLost] if the lock was lost before. It returns
-// [ErrUnavailable] if the cell doesn't answer within 10 s; the client then goes on trying in the
-// background. Further calls return the same.
+// Release releases the lock. It returns [ErrLost] if the lock was already lost. If the cell doesn't
+// respond within 10 s, it returns [ErrUnavailable], and the client keeps retrying in the
+// background. Later calls return the same result.
 func (g *Grant) Release() error {
 	g.release.Do(func() { g.released = nameLoss(g.holds[0].Lock, g.giveBack()) })
 	return g.released
@@ -114,7 +114,7 @@ func (g *Grant) sendRelease() error {
 	defer cancel()
 	var err error
 	if s.lease.minHold > 0 {
-		// Only the end of its lease leaves a lock in its minimum hold. The renewal finds a loss.
+		// A release would skip the minimum hold time, so close the lease. Renew first to detect loss.
 		r := s.lease.request("/renew", fields{})
 		r.check = checkRenewal
 		_, err = s.lease.post(ctx, r)
@@ -138,6 +138,6 @@ func (g *Grant) sendRelease() error {
 	case isRefused, errors.Is(err, ErrLost) && !errors.Is(err, errDeadline):
 		return err
 	}
-	// The work ended while the lock was held, so a deadline that passes now is no loss.
+	// The work finished under the lock, so a lease deadline that passes now is not a loss.
 	return because(ErrUnavailable, c.cell.lastFailure())
 }

@@ -9,23 +9,23 @@ import (
 )
 
 const (
-	// A follower notices a frozen leader after about 650 ms, and the client must not take longer.
+	// An attempt at the hint must time out before a follower would detect a hung leader (650 ms).
 	hintPatience      = 250 * time.Millisecond
 	firstCheckPause   = time.Second
 	longestCheckPause = 30 * time.Second
 )
 
-// leaderHint knows which of the client's targets is the leader, so that the first attempt of a
-// change needn't pass through a follower. It is separate from the preferred target, which routes
+// leaderHint tracks which of the client's addresses is the leader, so that the first attempt of a
+// change needn't pass through a follower. It is separate from the preferred address, which receives
 // the renewals and all retries, so a wrong hint costs a change at most one attempt.
 type leaderHint struct {
 	cell *cell
 
 	mutex      sync.Mutex
 	target     target        // zero while there is no hint
-	patience   time.Duration // of an attempt that is sent there
+	patience   time.Duration // the timeout of an attempt that is sent to the hint
 	isChecking bool
-	pausedAt   time.Duration // by the last drop or failed check, or 0 before the first
+	pausedAt   time.Duration // when the hint was last dropped or a check failed, or 0
 	failed     string        // the address of the last check, unless it succeeded
 	failures   int           // consecutive failed checks of that address
 	backoff    time.Duration // the pause before that address is checked again
@@ -54,9 +54,9 @@ func (h *leaderHint) dropLocked(t target) {
 	}
 }
 
-// noteLeader takes the Holdfast-Leader header of a response from the client's own cell.
+// noteLeader handles the Holdfast-Leader header of a response from the client's own cell.
 func (h *leaderHint) noteLeader(from target, address string) {
-	h.drop(from) // the leader itself names no leader
+	h.drop(from) // only followers send this header
 	if !areOfOneKind(h.cell.endpoints) {
 		return
 	}
@@ -78,7 +78,7 @@ func (h *leaderHint) noteLeader(from target, address string) {
 	}
 	if !h.isChecking && (h.pausedAt == 0 || now() >= h.pausedAt+pause) {
 		h.isChecking = true
-		go h.check(named[failures%len(named)], address, cellID) // the addresses of a name take turns
+		go h.check(named[failures%len(named)], address, cellID) // rotate through the name's addresses
 	}
 }
 
@@ -110,8 +110,8 @@ func (h *leaderHint) findTargets(address string, found []target) []target {
 	return found
 }
 
-// check makes t the hint if the client's own cell responds there, and names no other leader. It
-// leaves a connection in the pool for the first change.
+// check makes t the hint if its status shows the client's own cell, and names no other leader. It
+// also leaves a connection in the pool for the first change.
 func (h *leaderHint) check(t target, address, cellID string) {
 	ctx, cancel := context.WithTimeout(h.cell.ctx, surveyWithin)
 	defer cancel()

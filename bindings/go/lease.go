@@ -15,38 +15,38 @@ var (
 	errMaxHold  = errors.New("it reached its maximum hold time")
 )
 
-// terms are what a lease is opened with. Only holds with the same terms can use it in turn.
+// terms are the parameters of a lease. A session is reused only for a lock with the same terms.
 type terms struct{ ttl, minHold time.Duration }
 
-// schedule has the times of a lease, by now().
+// schedule holds the times of a lease, on the clock of now().
 type schedule struct {
-	sent              time.Duration // of the try that last extended the lease
+	sent              time.Duration // send time of the attempt that last extended the lease
 	renewAt, deadline time.Duration
-	holdUntil         time.Duration // the end of the grant's maximum hold; 0: none
+	holdUntil         time.Duration // when the grant's maximum hold time ends, or 0 without one
 }
 
-// lease knows until when its holds are certain. The renewer extends it, and so does each request.
+// lease tracks the deadline until which its locks are certainly held. Each request extends it.
 type lease struct {
 	terms
 	cell       *cell
 	id         string
-	files      *tls.Config     // from before its opening
-	forOneHold bool            // then it ends when one of its locks is taken away
-	ctx        context.Context // ends with the lease
+	files      *tls.Config     // the TLS configuration from before the lease was opened
+	forOneHold bool            // the lease ends if one of its locks is force-released
+	ctx        context.Context // cancelled when the lease ends
 	cancel     context.CancelFunc
 
 	mutex   sync.Mutex
 	ended   error
-	failure error // of its last renewal, unless it was extended since
+	failure error // the last renewal's error, cleared when the lease is extended
 	schedule
 	tokens map[uint64]bool
-	onEnd  func(why error) // of the grant; it runs under the mutex
+	onEnd  func(why error) // the grant's callback, which runs under the mutex
 }
 
 func sessionPath(id string) string { return "/v1/sessions/" + id }
 
-// openLease opens a lease for one hold if adopt is set. If the caller gives up, adopt gets the lease
-// that was opened nevertheless, whose cell is not confirmed yet.
+// openLease opens a lease, which serves one grant at a time if adopt is set. If the caller gives up
+// but the lease opens anyway, adopt receives it, before its cell has been confirmed.
 func openLease(ctx context.Context, c *cell, t terms, adopt func(*lease)) (*lease, error) {
 	files := c.pool.credentials.current()
 	start := func(got *answer) *lease {
@@ -102,7 +102,7 @@ func checkOpening(c *cell, got *answer) error {
 	return c.checkID(cellOfSession(got.Session))
 }
 
-// deleteUnused tries only briefly. The lease is empty, and would expire by itself.
+// deleteUnused closes an unused session, best effort: it holds no lock, and expires anyway.
 func deleteUnused(c *cell, session string, ttl time.Duration) {
 	if session == "" || c.checkID(cellOfSession(session)) != nil {
 		return
@@ -113,14 +113,14 @@ func deleteUnused(c *cell, session string, ttl time.Duration) {
 		request{method: http.MethodDelete, path: sessionPath(session), ttl: ttl})
 }
 
-// err is nil while the lease is certain.
+// err returns nil while the lease is certainly valid, and otherwise why it ended.
 func (l *lease) err() error {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	return l.errLocked(now())
 }
 
-// scheduleAt ends the lease if its time is over.
+// scheduleAt returns the lease's times, and ends the lease if a deadline has passed.
 func (l *lease) scheduleAt(at time.Duration) (_ schedule, isAlive bool) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -143,7 +143,7 @@ func (l *lease) noteFailure(err error) {
 	l.failure = err
 }
 
-// end stops the renewals for good. It sends nothing.
+// end marks the lease as ended, which stops its renewals permanently. It sends no request.
 func (l *lease) end(why error) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -160,7 +160,7 @@ func (l *lease) endLocked(why error) {
 	}
 }
 
-// attach ties a grant to the lease. The lease then also ends at the grant's maximum hold.
+// attach ties a grant to the lease, which then also ends after the grant's maximum hold time.
 func (l *lease) attach(maxHold time.Duration, onEnd func(why error)) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -171,7 +171,7 @@ func (l *lease) attach(maxHold time.Duration, onEnd func(why error)) {
 	}
 }
 
-// detach undoes attach. It fails if the grant was lost before.
+// detach undoes attach. It returns an error if the grant was already lost.
 func (l *lease) detach() error {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -186,7 +186,7 @@ func (l *lease) holds(token uint64) bool {
 	return l.errLocked(now()) == nil && l.tokens[token]
 }
 
-// knows is true if the program was given the token, even if the lease has ended since.
+// knows reports whether the token was returned to the application, even if the lease has ended.
 func (l *lease) knows(token uint64) bool {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -205,7 +205,7 @@ func (l *lease) setHeld(holds []hold, held bool) {
 	}
 }
 
-// knownTokens is read before a request: its answer can't know of a grant that came later.
+// knownTokens must be called before a request is sent, since the response may omit later grants.
 func (l *lease) knownTokens() (known []uint64) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -219,7 +219,7 @@ func (l *lease) request(route string, body any) request {
 	return request{method: http.MethodPost, path: sessionPath(l.id) + route, body: body, ttl: l.ttl}
 }
 
-// post sends a request, which also renews the lease. "queued" is an answer, not an error.
+// post sends a request, which also renews the lease. "queued" doesn't count as an error.
 func (l *lease) post(ctx context.Context, r request) (*answer, error) {
 	known := l.knownTokens()
 	got, err := l.cell.ask(ctx, l.ctx, r)
@@ -232,12 +232,12 @@ func (l *lease) post(ctx context.Context, r request) (*answer, error) {
 	return nil, err
 }
 
-// apply takes the cell's answer. It fails for a refusal, and if the lease has ended.
+// apply updates the lease from a response. It fails for a rejection, or if the lease has ended.
 func (l *lease) apply(known []uint64, got *answer) error {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	switch {
-	case l.errLocked(now()) != nil: // a late answer revives nothing
+	case l.errLocked(now()) != nil: // a late response must not revive an ended lease
 	case got.Error == nil || got.Error.Code == "queued":
 		l.extend(got)
 		l.dropMissing(known, got)
@@ -254,14 +254,14 @@ func (l *lease) extend(got *answer) {
 		return
 	}
 	l.sent, l.deadline, l.renewAt, l.failure = got.sent, got.deadline(), got.sent+l.ttl/3, nil
-	if l.ttl >= time.Minute { // G11: a later renewal would need the cell's disks
+	if l.ttl >= time.Minute { // G11: renew a long TTL early, so that the renewal needs no disk write
 		l.renewAt = got.sent + shorter(l.ttl/5, 48*time.Second)
 	}
 }
 
 func (l *lease) dropMissing(known []uint64, got *answer) {
 	if got.HoldCount > len(got.Holds) {
-		return // the list is cut
+		return // the list of holds is truncated
 	}
 	listed := map[uint64]bool{}
 	for _, h := range got.Holds {

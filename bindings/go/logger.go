@@ -14,16 +14,16 @@ const (
 	flushWithin     = time.Second
 )
 
-// logger limits the rate of a client's lines. The program's function runs in another goroutine,
-// so it can't delay a renewal or the notice of a loss.
+// logger rate-limits a client's warnings. It calls the application's Logf in a separate goroutine,
+// so that Logf can't delay a renewal or the report of a loss.
 type logger struct {
 	logf func(format string, args ...any)
 
 	mutex         sync.Mutex
 	queue         []string
-	written       chan struct{} // closes when the queue is written; nil while nothing is queued
+	written       chan struct{} // closed once the queue is written; nil while nothing is queued
 	nextOverdueAt time.Duration
-	losses        int // in this window
+	losses        int // locks lost in the current logWindow
 }
 
 func newLogger(config Config) *logger {
@@ -59,7 +59,7 @@ func (l *logger) unanswered(election string, cause error) {
 }
 
 func (l *logger) election(name, what string, cause error) {
-	// The program's Error method must not run under the mutex, which renewals need.
+	// The application's Error method must not run under the mutex, which renewals need.
 	line := withCause(fmt.Sprintf("election %q: %s", name, what), cause)
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -86,7 +86,7 @@ func (l *logger) endWindow() {
 	l.losses = 0
 }
 
-// flush lets the last lines out before the program exits.
+// flush waits up to flushWithin for the queued lines to be written.
 func (l *logger) flush() {
 	l.endWindow()
 	l.mutex.Lock()
@@ -100,7 +100,7 @@ func (l *logger) flush() {
 	}
 }
 
-// enqueue needs the mutex.
+// enqueue drops the line if the queue is full. The caller must hold l.mutex.
 func (l *logger) enqueue(line string) {
 	if len(l.queue) < maxQueuedLines {
 		l.queue = append(l.queue, line)
@@ -126,6 +126,6 @@ func (l *logger) writeQueue() {
 }
 
 func (l *logger) write(line string) {
-	defer func() { _ = recover() }() // a panic would end the program, and so all of its holds
+	defer func() { _ = recover() }() // a panic would crash the process, and lose all of its locks
 	l.logf("holdfast: %s", line)
 }

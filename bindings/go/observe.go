@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// No key begins with a slash, so this page is empty, and it needs no right to any name.
+	// No key starts with a slash, so this listing returns only the revision, and needs no permission.
 	cursorPath = "/v1/keys?prefix=%2F&limit=1"
 	// This many events fit into maxAnswerBytes, even if JSON escapes every byte of their values.
 	eventsPerPoll = 16
@@ -41,7 +41,7 @@ type observer struct {
 	onChange func(*Leader)
 
 	hasReported bool
-	last        Leader // zero for a vacancy
+	last        Leader // the zero value if there was no leader
 	newestTerm  uint64
 }
 
@@ -49,7 +49,7 @@ func (o *observer) run(ctx context.Context) error {
 	d := &o.client.cell.descriptors
 	defer d.enter(&d.waiters, o)()
 	for {
-		// The pauses count from here, so they apply only if a new cursor is behind at once.
+		// The pauses below count from here, so they only slow down a loop that fails immediately.
 		began := now()
 		switch err := o.follow(ctx); {
 		case err == nil:
@@ -62,8 +62,8 @@ func (o *observer) run(ctx context.Context) error {
 	}
 }
 
-// follow takes a cursor, and reports changes until it needs a new one. It returns nil if the cursor
-// has fallen behind, since a new cursor is cheaper than reading the backlog.
+// follow gets an event cursor, and reports changes until it needs a new one. It returns nil if the
+// cursor has fallen behind, since a new cursor is cheaper than reading the backlog.
 func (o *observer) follow(ctx context.Context) error {
 	// The cursor comes first, so that any change after the read of the lock has a later revision.
 	cursor, err := o.newCursor(ctx)
@@ -142,10 +142,10 @@ func (o *observer) report(ctx context.Context) error {
 	return nil
 }
 
-// ask retries a read until the client's own cell responds. That cell's refusal is an error.
+// ask retries a read until the client's own cell responds. It returns a rejection as an error.
 func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
 	r.needsOrigin, r.leavesNoOrphan = true, true
-	// At the start, a TLS error points to the configuration. Later it is part of an outage.
+	// Before the first report, a TLS error suggests misconfiguration. Later it counts as an outage.
 	r.givesUp = !o.hasReported
 	c := o.client.cell
 	defer time.AfterFunc(giveUpAfter, func() { c.log.unanswered(o.name, c.lastFailure()) }).Stop()

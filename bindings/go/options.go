@@ -11,7 +11,7 @@ const (
 	longestMaxHold = 365 * 24 * time.Hour
 )
 
-// An Option changes what [Client.Lock], [Client.TryLock] and [Client.Campaign] ask for.
+// An Option configures a call of [Client.Lock], [Client.TryLock] or [Client.Campaign].
 type Option func(*options)
 
 type options struct {
@@ -21,35 +21,35 @@ type options struct {
 	capacity, permits int
 	reason            string
 	maxHold           time.Duration
-	kind              string // of the first name; empty lets the cell infer it
-	value             any    // of a candidate, in its JSON form
+	kind              string // the first lock's kind; if empty, the cell infers it
+	value             any    // a candidate's value, in its JSON form
 }
 
-// WithTTL says how long the lock outlives a holder that dies: 500 ms to a day, by default 10 s.
+// WithTTL sets how long the lock outlives a crashed holder: 500 ms to 24 h, by default 10 s.
 func WithTTL(ttl time.Duration) Option { return func(o *options) { o.ttl = ttl } }
 
-// WithShared takes every name together with other shared holders.
+// WithShared acquires all the locks in shared mode, which admits other shared holders.
 func WithShared() Option { return func(o *options) { o.shared = true } }
 
-// WithNames takes further locks in the same request: all of them, or none.
+// WithNames acquires additional locks in the same request: either all are granted, or none.
 func WithNames(names ...string) Option {
 	return func(o *options) { o.names = append(o.names, names...) }
 }
 
-// WithCapacity makes the first name a semaphore with so many permits. Further names stay locks.
+// WithCapacity makes the first name a semaphore with this capacity. Other names remain locks.
 func WithCapacity(capacity int) Option { return func(o *options) { o.capacity = capacity } }
 
-// WithPermits takes so many permits of a semaphore, by default one.
+// WithPermits sets how many permits of a semaphore to acquire. The default is one.
 func WithPermits(permits int) Option { return func(o *options) { o.permits = permits } }
 
-// WithReason tells those who wait what the lock is held for.
+// WithReason sets the reason for holding the lock, which other clients can see.
 func WithReason(reason string) Option { return func(o *options) { o.reason = reason } }
 
-// WithMinHold keeps the lock taken for so long after its grant, even after a release or a crash.
+// WithMinHold keeps the lock held for this long after the grant, even after a release or crash.
 func WithMinHold(least time.Duration) Option { return func(o *options) { o.minHold = least } }
 
-// WithMaxHold ends the hold so long after its grant: the grant is lost, and then the client releases
-// the lock, without waiting for the work to stop. It is at most 365 days; 0 means no limit.
+// WithMaxHold limits how long the lock is held. The grant then counts as lost, and the client
+// releases it without waiting for the work to stop. The maximum is 365 days; 0 means no limit.
 func WithMaxHold(most time.Duration) Option { return func(o *options) { o.maxHold = most } }
 
 func newOptions(name string, given []Option) (*options, error) {
@@ -70,13 +70,13 @@ func newOptions(name string, given []Option) (*options, error) {
 }
 
 func checkName(name string) error {
-	if !utf8.ValidString(name) { // JSON would turn it into another name
+	if !utf8.ValidString(name) { // JSON encoding would replace the invalid bytes
 		return &Error{"invalidArgument", fmt.Sprintf("the name %q must be UTF-8", name)}
 	}
 	return nil
 }
 
-// check leaves the rest to the cell. The TTL paces the tries, so it must be sane before the first.
+// check validates only the TTL, from which attempt timeouts derive. The cell validates the rest.
 func (t terms) check() error {
 	if t.ttl < 500*time.Millisecond || t.ttl > 24*time.Hour {
 		return &Error{"invalidArgument", fmt.Sprintf("the TTL is %v, and must be 500ms to 24h", t.ttl)}

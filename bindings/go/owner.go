@@ -8,19 +8,19 @@ import (
 	"unicode"
 )
 
-// So many characters always fit the cell's limit of 256 bytes.
+// This many characters always fit into the cell's limit of 256 bytes.
 const maxOwnerRunes = 64
 
-// Owner is the process behind a hold. The cell checks only Name.
+// Owner describes the process that holds a lock. The cell verifies only Name.
 type Owner struct {
 	Host          string
 	PID           int
 	Program, User string
-	// Name was proven by a certificate or a unix socket. It is empty without a proof.
+	// Name is the identity authenticated by a certificate or a unix socket, or empty.
 	Name string
 }
 
-// thisProcess is the owner of this client's sessions.
+// thisProcess describes this process, as the owner of the client's sessions.
 func thisProcess() fields {
 	host, _ := os.Hostname()
 	program, login := "go", strconv.Itoa(os.Getuid())

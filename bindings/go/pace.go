@@ -13,12 +13,12 @@ const (
 	retryEvery = 100 * time.Millisecond
 )
 
-// beat is the time after which a try is overdue.
+// beat returns how long an attempt may go without a response before it is overdue.
 func beat(ttl time.Duration) time.Duration { return shorter(ttl/20, time.Second) }
 
-// firstBeat is the beat of a race's first attempt. At the pace of a short TTL, every commit of a
-// distant cell would be overdue, which drops the leader hint. Without a hint, as behind a load
-// balancer, the attempt may have reached a frozen follower, so the retry must not be delayed.
+// firstBeat returns the timeout of a request's first attempt. With a leader hint it is at least 500
+// ms, or a short TTL would make every commit of a distant cell overdue, and drop the hint. Without
+// a hint, the attempt may have reached a hung follower, so the retry must not be delayed.
 func firstBeat(ttl time.Duration, hasHint bool) time.Duration {
 	const shortest = 500 * time.Millisecond
 	if hasHint && beat(ttl) < shortest {
@@ -27,13 +27,13 @@ func firstBeat(ttl time.Duration, hasHint bool) time.Duration {
 	return beat(ttl)
 }
 
-// jitter keeps tries from falling into step with a balancer's round robin.
+// jitter randomizes a delay, so that round-robin balancing can't always pick the same hung node.
 func jitter(most time.Duration) time.Duration {
-	random := new(maphash.Hash).Sum64() // Go 1.19's math/rand is the same in every process
+	random := new(maphash.Hash).Sum64() // Go 1.19's math/rand has the same seed in every process
 	return most - time.Duration(random%uint64(most/2+1))
 }
 
-// pause is the time from a failure to the next try.
+// pause returns the exponential backoff between a failed attempt and the next one.
 func pause(earlierTries int, ttl time.Duration) time.Duration {
 	most := firstPause
 	for ; earlierTries > 0 && most < beat(ttl); earlierTries-- {
@@ -57,14 +57,14 @@ func shorter(a, b time.Duration) time.Duration {
 	return b
 }
 
-// retryBudget limits the tries of all races, and so their handshakes, while the cell is silent.
-// Each timely answer earns a retry, so one silent node behind a balancer doesn't exhaust it. A late
-// answer earns none: retries would slow an overloaded cell down further.
+// retryBudget is a token bucket that limits the retries of all requests, and so their handshakes.
+// Each timely response earns a retry, so one hung node behind a load balancer doesn't exhaust it. A
+// late response earns none, because retries would slow down an overloaded cell further.
 type retryBudget struct {
 	mutex      sync.Mutex
-	fullAt     time.Duration // each retry that is spent moves it by retryEvery
+	fullAt     time.Duration // when the bucket is full again; each retry adds retryEvery
 	answeredAt time.Duration
-	silent     bool // then first tries count too
+	silent     bool // the cell is unresponsive, so first attempts are charged too
 }
 
 func (b *retryBudget) take(isFirstTry bool) bool {
@@ -90,8 +90,8 @@ func (b *retryBudget) noteAnswer(isTimely bool) {
 	}
 }
 
-// noteHintedAnswer leaves answeredAt alone. Otherwise the leader's responses would keep callers
-// with short deadlines from ever moving on from an unresponsive preferred target.
+// noteHintedAnswer doesn't update answeredAt. Otherwise the leader's responses would keep callers
+// with short deadlines from ever moving on from an unresponsive preferred address.
 func (b *retryBudget) noteHintedAnswer(isTimely bool) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
@@ -100,7 +100,7 @@ func (b *retryBudget) noteHintedAnswer(isTimely bool) {
 	}
 }
 
-// noteOverdue is true if no answer at all has come since the try was sent.
+// noteOverdue returns true if no response at all has arrived since the attempt was sent.
 func (b *retryBudget) noteOverdue(sent time.Duration) bool {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()

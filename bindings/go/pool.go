@@ -24,11 +24,11 @@ const (
 
 var header = http.Header{"Content-Type": {"application/json"}}
 
-// Renewals overlap, so a node may wait for a slow leader instead of responding with 503 after 3 s.
+// Renewal attempts overlap, so ask the node to wait 30 s for a slow leader instead of 3 s.
 var renewalHeader = http.Header{"Content-Type": {"application/json"},
 	"Holdfast-Timeout-Ms": {"30000"}}
 
-// pool makes single tries, and keeps their connections. The renewer has a pool to itself.
+// pool sends individual attempts, and keeps their connections. The renewer has its own pool.
 type pool struct {
 	credentials *credentials
 	checkID     func(cellID string) error
@@ -39,8 +39,8 @@ type pool struct {
 	idle  []connection // the most recently used one is last
 }
 
-// connection has a Transport to itself. A shared one gives a dialling request the next connection
-// that comes free. That one's user then dials too, and so slow handshakes multiply.
+// connection has its own Transport. A shared Transport hands any freed connection to a request that
+// is still dialling. The previous user must then dial too, so slow handshakes would multiply.
 type connection struct {
 	*http.Transport
 	to  target
@@ -57,11 +57,11 @@ type response struct {
 	body        []byte
 	sent        time.Duration
 	origin      string // from the Holdfast-Cell header
-	wrongCell   error  // the result of checking it
+	wrongCell   error  // set if origin is not the client's cell
 	namedLeader string // from the Holdfast-Leader header
 }
 
-// answerError is the failure of a try that has reached an HTTP server.
+// answerError is the failure of an attempt that received an HTTP response, but not a usable one.
 type answerError struct {
 	host   string
 	status int
@@ -71,10 +71,10 @@ type answerError struct {
 func (e *answerError) Error() string { return e.host + ": " + e.cause.Error() }
 func (e *answerError) Unwrap() error { return e.cause }
 
-// isHungUp is false for a try that has merely run out of time.
+// isHungUp reports whether the client cancelled the attempt. A timeout doesn't count.
 func isHungUp(ctx context.Context) bool { return ctx.Err() == context.Canceled }
 
-// try sends a request once. An answer that fails the request's check comes with an error.
+// try sends a request once. If the response fails r.check, it returns both it and the error.
 func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
 	got, err := p.fetch(ctx, t, r)
 	if err != nil {
@@ -83,11 +83,11 @@ func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
 	return p.read(t, r, got)
 }
 
-// fetch is the first half of try. It fails only if no response arrives.
+// fetch sends a request and returns the raw response. It fails only if no response arrives.
 func (p *pool) fetch(ctx context.Context, t target, r request) (response, error) {
 	sent := now()
 	head, text, err := p.exchange(ctx, t, r)
-	if err != nil && ctx.Err() != nil { // it must not look like the end of the caller's context
+	if err != nil && ctx.Err() != nil { // callers would mistake a context error for their own
 		return response{}, fmt.Errorf("%s: no response", t.url.Host)
 	}
 	if err != nil {
@@ -104,7 +104,7 @@ func (p *pool) fetch(ctx context.Context, t target, r request) (response, error)
 	return got, nil
 }
 
-// read is the second half of try. It also reads each result of a batch.
+// read parses and checks a response from fetch, or one result of a batch.
 func (p *pool) read(t target, r request, from response) (*answer, error) {
 	if r.acceptsAnyCell {
 		from.wrongCell = nil
@@ -134,7 +134,7 @@ func cellInHeader(h http.Header) string {
 func (p *pool) exchange(ctx context.Context, t target, r request) (*http.Response, []byte, error) {
 	text, isEncoded := r.body.(encoded)
 	if r.body != nil && !isEncoded {
-		text, _ = json.Marshal(r.body) // it has only strings, numbers and lists
+		text, _ = json.Marshal(r.body) // can't fail: only strings, numbers and lists
 	}
 	conn := p.take(t)
 	call, err := http.NewRequestWithContext(ctx, r.method, conn.url+r.path, bytes.NewReader(text))
@@ -151,14 +151,14 @@ func (p *pool) exchange(ctx context.Context, t target, r request) (*http.Respons
 		response.Body.Close()
 	}
 	if err != nil {
-		conn.CloseIdleConnections() // from Go 1.23 on, a dial outlasts its request
+		conn.CloseIdleConnections() // since Go 1.23, a dial continues after its request is cancelled
 		return nil, nil, err
 	}
 	p.giveBack(ctx, conn)
 	return response, text, nil
 }
 
-// take passes over the connections that began with other certificates.
+// take returns an idle connection to t that uses the current certificates, or else a new one.
 func (p *pool) take(t target) connection {
 	config := p.credentials.current()
 	p.mutex.Lock()
@@ -195,8 +195,8 @@ func (p *pool) giveBack(ctx context.Context, conn connection) {
 	}
 }
 
-// noteOverdue makes the next try dial, unless some connection has worked since this one was sent.
-// A firewall that fails over silences all open connections, and each would cost a try.
+// noteOverdue closes the idle connections, unless one has worked since the attempt was sent. A
+// firewall failover silently drops all connections, and each dead one would cost an attempt.
 func (p *pool) noteOverdue(sent time.Duration) {
 	if time.Duration(p.answeredAt.Load()) < sent {
 		p.closeIdle()

@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// If a caller gives up sooner than this, that says nothing about the node.
+// An attempt that its caller cancels sooner than this doesn't count as overdue.
 const shortestSilence = 20 * time.Millisecond
 
-// race sends overlapping tries of one request. An overdue try goes on: a slow answer may be the
-// only one.
+// race sends overlapping attempts of one request. An overdue attempt isn't cancelled, because its
+// slow response may be the only one.
 type race struct {
 	request
 	cell     *cell
 	over     chan struct{}
 	outcomes chan outcome
-	failures map[target]error // nil until the first one
-	tries    []*raceTry       // without an outcome
+	failures map[target]error // nil until the first failure
+	tries    []*raceTry       // the attempts that have no outcome yet
 	count    int
 	doubted  int
 	last     target
-	current  *raceTry // the last try, until it fails or is overdue
-	latest   *raceTry // the last try, whatever became of it
+	current  *raceTry // the latest attempt; nil once it fails or is overdue
+	latest   *raceTry // the latest attempt, whatever its outcome
 	nextAt   time.Duration
 
-	mayBatch, mayUseHint bool // for the next attempt
-	isInFlight           bool // the batcher counts the first attempt
+	mayBatch, mayUseHint bool // these apply to the next attempt
+	isInFlight           bool // the first attempt is counted in batcher.inFlight
 	isStarved            bool
 
 	awaitsLateAnswer atomic.Bool
@@ -37,8 +37,8 @@ type raceTry struct {
 	target
 	sent, wait, overdueAt time.Duration
 	hangUp                context.CancelFunc
-	isFirst               bool        // of a change, so the batcher counts it
-	isHinted              bool        // its outcome must not change the preferred target
+	isFirst               bool        // the first attempt of an acquire or a release
+	isHinted              bool        // sent to the leader hint; never changes the preferred address
 	isBatched             atomic.Bool // it was sent together with other changes
 }
 
@@ -49,7 +49,7 @@ type outcome struct {
 	hungUp bool
 }
 
-// race returns the first answer, or fails when one of the two contexts ends.
+// race returns the first usable response, or fails when either context is cancelled.
 func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) {
 	r := &race{request: asked, cell: c, over: make(chan struct{}), outcomes: make(chan outcome)}
 	r.mayBatch, r.mayUseHint = r.session != "", r.session != "" || r.opensSession()
@@ -95,13 +95,13 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	return nil, because(ctx.Err(), c.lastFailure())
 }
 
-// A refusal may be a stranger's, so each address and a balancer get some chances first.
+// takeChance allows a few more attempts with cell:ID, since a rejection may come from another cell.
 func (r *race) takeChance() bool {
 	r.doubted++
 	return r.cell.named != "" && r.doubted <= len(r.cell.targets(nil))+3
 }
 
-// doubts is true if another address may not refuse. A hint must never make a call fail.
+// doubts reports whether another address may accept the request. A hint must never fail a call.
 func (r *race) doubts(t *raceTry, refusal *Error) bool {
 	return (refusal.Code == "unknownHost" || refusal.Code == "unauthenticated" ||
 		refusal.Code == "permissionDenied" && r.opensSession()) && (t.isHinted || r.takeChance())
@@ -114,7 +114,7 @@ func (r *race) tryNext() {
 		r.noteOverdue(r.current)
 		r.current = nil
 	}
-	// The first retry after a batch is free, or one lost response would exhaust the budget.
+	// The first retry after a batch is free, or one lost batch would exhaust the retry budget.
 	if r.mustGiveWay() || !c.budget.take(r.count == 0 || r.latest.isBatched.Load()) {
 		r.nextAt = now() + jitter(beat(r.ttl))
 		return
@@ -129,8 +129,8 @@ func (r *race) tryNext() {
 	go r.send(ctx, t)
 }
 
-// leaveFlight stops counting the first attempt, even if it continues. Otherwise a few overdue or
-// abandoned attempts would make a lightly loaded client send batches.
+// leaveFlight removes the first attempt from batcher.inFlight, even if it continues. Otherwise a
+// few overdue or abandoned attempts would make a lightly loaded client send batches.
 func (r *race) leaveFlight() {
 	if r.isInFlight {
 		r.isInFlight = false
@@ -138,15 +138,15 @@ func (r *race) leaveFlight() {
 	}
 }
 
-// mustGiveWay is true while others need the file descriptors more. The few waiters that may poll
-// long during a shortage give way only to the renewer.
+// mustGiveWay reports whether the next attempt must wait, to leave file descriptors to other
+// requests. The few waiters that may long-poll during a shortage yield only to the renewer.
 func (r *race) mustGiveWay() bool {
 	d := &r.cell.descriptors
 	return d.isGivingWay() || r.isPoll() && r.wait <= shortWait && d.postponesPolls()
 }
 
-// setStarved records whether the last attempt lacked a file descriptor. Many polls would take each
-// one that comes free, and the retry budget too. They can wait, since a waiter keeps its place.
+// setStarved records whether the last attempt lacked a file descriptor. Polls are then postponed,
+// or they would use up every freed descriptor and the retry budget. A waiter keeps its place.
 func (r *race) setStarved(isStarved bool) {
 	if isStarved && !r.isStarved {
 		r.cell.descriptors.starved.Add(1)
@@ -168,7 +168,7 @@ func (r *race) newTry() *raceTry {
 	if r.mayUseHint && hasHint && leader != t.target {
 		t.target, t.isHinted, patience = leader, true, shorter(patience, most)
 	}
-	if !t.isHinted { // after a hinted attempt, the race begins as it would without a hint
+	if !t.isHinted { // a hinted attempt is extra, so the next one is not a retry
 		r.count, r.last = r.count+1, t.target
 	}
 	r.mayBatch, r.mayUseHint = false, false
@@ -184,7 +184,7 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 	}
 	leave := c.descriptors.enter(&c.descriptors.tries, t)
 	got, err := c.pool.try(ctx, t.target, asked)
-	// Also after a failed check, because only a foreign cell's error closes the connection.
+	// Ask even if r.check failed, because only a wrong-cell error closes the connection.
 	if got != nil && r.needsOrigin && got.origin == "" {
 		var originErr error
 		if got.origin, originErr = c.askForOrigin(ctx, t.target); originErr != nil {
@@ -260,14 +260,14 @@ func (r *race) noteFailure(got outcome) {
 		return
 	}
 	r.current, r.nextAt = nil, now()
-	if isRefusedBatch { // it says nothing about the change or the node, so the race begins again
+	if isRefusedBatch { // not a failure of the change or the node, so start over
 		r.count, r.last, r.mayUseHint = 0, target{}, true
 	} else if !t.isHinted {
 		r.nextAt += pause(r.count-1, r.ttl)
 	}
 }
 
-// refusedEverywhere gives a TLS error if no target can be reached, since waiting won't mend that.
+// refusedEverywhere returns a TLS error if one occurred and no address has responded at all.
 func (r *race) refusedEverywhere() (refusal error) {
 	for _, t := range r.cell.targets(nil) {
 		var answered *answerError
@@ -281,8 +281,8 @@ func (r *race) refusedEverywhere() (refusal error) {
 	return refusal
 }
 
-// leaveOrphans lets short tries finish. A hang-up would cost the next request a handshake, and the
-// lease of an opening must be kept or closed.
+// leaveOrphans cancels long polls, but lets other attempts finish. That saves the next request a
+// handshake, and a lease that such an attempt opens can still be pooled or closed.
 func (r *race) leaveOrphans() {
 	for _, t := range r.tries {
 		if t.wait > shortWait || r.leavesNoOrphan {

@@ -14,32 +14,32 @@ const (
 	maxStrikes = 3
 )
 
-// renewal is one try of the renewer: a batch, or a single request for one lease.
+// renewal is one attempt of the renewer: a batch, or a single request for one lease.
 type renewal struct {
 	target
 	entries []*entry
 	isBatch bool
-	isProbe bool // an extra try: its answer counts, but nothing waits for it
+	isProbe bool // an extra attempt, which doesn't delay the leases' regular ones
 
 	sent, beat   time.Duration
-	currentUntil time.Duration // then it is overdue, or the pause after its failure is over
+	currentUntil time.Duration // when it becomes overdue, or the backoff after its failure ends
 	isOverdue    bool
 	hasEnded     bool
 	hangUp       context.CancelFunc
 }
 
-// route says how an address takes renewals. Nodes before 0.4.0 and some gateways take no batches.
+// route records whether an address accepts batches. Nodes before 0.4.0 and some proxies don't.
 type route struct {
 	singles  bool
 	probedAt time.Duration
-	strikes  int // so often a single request was answered after a batch had failed
+	strikes  int // how often a single renewal succeeded right after a batch had failed
 }
 
 func (r *renewer) probe(to target, e *entry, isBatch bool) {
 	r.start(&renewal{target: to, entries: []*entry{e}, isBatch: isBatch, isProbe: true})
 }
 
-// probeForBatches notices an upgrade.
+// probeForBatches periodically tries a batch again, in case the node has been upgraded.
 func (r *renewer) probeForBatches(single *renewal) {
 	if now()-r.routes[single.target].probedAt >= probeEvery {
 		r.routes[single.target] = route{singles: true, probedAt: now()}
@@ -55,7 +55,7 @@ func (r *renewer) start(t *renewal) {
 	switch first := t.entries[0]; {
 	case first.tries == 0:
 		t.currentUntil = t.sent + t.beat
-	case first.deadline-t.sent < 4*t.beat: // behind a balancer, each try is another chance
+	case first.deadline-t.sent < 4*t.beat: // near the deadline, retry twice as fast
 		t.currentUntil = t.sent + jitter(t.beat/2)
 	default:
 		t.currentUntil = t.sent + jitter(t.beat)
@@ -81,7 +81,7 @@ func (r *renewer) start(t *renewal) {
 	}()
 }
 
-// send gives each lease its result. It returns those that are neither renewed nor lost, and why.
+// send applies each lease's result. It returns the leases that are neither renewed nor lost.
 func (t *renewal) send(ctx context.Context, p *pool) (unsettled []*entry, err error) {
 	ids, known := make([]string, len(t.entries)), make([][]uint64, len(t.entries))
 	for i, e := range t.entries {
@@ -131,7 +131,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		r.freeDescriptors(t.beat)
 	}
 	if t.isOverdue {
-		return // later tries have its leases
+		return // later attempts have taken over its leases
 	}
 	for _, e := range unsettled {
 		if e.notBefore = againAt; needsSingles {
@@ -139,7 +139,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		}
 	}
 	r.scanByLocked(againAt)
-	// A rule may refuse some leases for good. They must not take the room of the healthy ones.
+	// Back off, except after permissionDenied: leases that an ACL rejects must not delay healthy ones.
 	var refusal *Error
 	isDenied := errors.As(err, &refusal) && refusal.Code == "permissionDenied"
 	if !isAnswered && !needsSingles && !isDenied {
@@ -148,7 +148,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	}
 }
 
-// learnRoute is true if the try has failed only because it was a batch.
+// learnRoute updates the address's route, and returns true if the address rejected the batch.
 func (r *renewer) learnRoute(t *renewal, err error) bool {
 	var response *answerError
 	var refusal *Error
@@ -166,7 +166,7 @@ func (r *renewer) learnRoute(t *renewal, err error) bool {
 		delete(r.routes, t.target)
 	case isFromCell && (!hasResponse || response.status == http.StatusServiceUnavailable):
 	case t.isProbe, errors.As(err, &network) && network.Op == "dial":
-	default: // haproxy answers 503 for a path that it doesn't route, and others hang up
+	default: // HAProxy rejects an unknown path with 503, and other proxies close the connection
 		r.probe(t.target, t.entries[0], false)
 	}
 	return false
@@ -182,7 +182,7 @@ func refusesBatches(status int, isFromCell bool) bool {
 	return true
 }
 
-// retire is for a try that is no longer current. It goes on while its answer could extend a lease.
+// retire handles an attempt past its currentUntil. It cancels it once no lease needs its response.
 func (r *renewer) retire(t *renewal, at time.Duration) {
 	if t.hasEnded {
 		delete(r.tries, t)
@@ -202,7 +202,7 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 	t.hangUp()
 }
 
-// freeDescriptors takes those of the other requests first: an old renewal may still be answered.
+// freeDescriptors cancels other requests before old renewals, which may still get a response.
 func (r *renewer) freeDescriptors(beat time.Duration) {
 	if others := &r.cell.descriptors; !others.isGivingWay() {
 		others.giveWay(now() + rightOfWayBeats*beat)

@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// Timers stand still while the machine sleeps, so the renewer looks at the clock this often.
+	// Timers stop while the machine is suspended, so check the clock at least this often.
 	scanAtLeastEvery = 250 * time.Millisecond
 	scanAtMostEvery  = 5 * time.Millisecond
-	// A scan that is so late means that this process stood still. Answers may be waiting unread.
+	// A scan this late means that the process was paused, so responses may be waiting unread.
 	stall             = 50 * time.Millisecond
 	catchUpAfterStall = 20 * time.Millisecond
 
@@ -20,34 +20,34 @@ const (
 	singlesInSilence = 4
 )
 
-// renewer renews all leases of a client, and ends each at its deadline. This file decides when a
-// try starts, and with which leases; renewal.go sends it.
+// renewer renews all leases of a client, and ends each at its deadline. This file decides when an
+// attempt starts, and for which leases; renewal.go sends it.
 type renewer struct {
 	cell *cell
 	pool pool
 
 	mutex      sync.Mutex
 	entries    []*entry
-	due        []*entry // as of the last scan, by rank
-	nearlyDue  []*entry // a batch takes these along, so that leases come to be renewed together
+	due        []*entry // the leases due at the last scan, sorted by rank
+	nearlyDue  []*entry // added to batches, so that leases come to be renewed together
 	tries      map[*renewal]bool
 	routes     map[target]route
-	connected  target // gave the last answer, and has missed no try since
+	connected  target // the last address to respond, until it fails or is overdue
 	timer      *time.Timer
 	scannedAt  time.Duration
-	scanAt     time.Duration // 0: the timer is off
-	hasStalled bool          // before the last scan
+	scanAt     time.Duration // the next scan, or 0 if the timer is stopped
+	hasStalled bool          // the last scan found that the process had been paused
 	sentAt     time.Duration
 	answeredAt time.Duration
-	silent     bool // a try failed or is overdue, and no answer has come since it was sent
+	silent     bool // an attempt failed or is overdue, with no response since it was sent
 }
 
 // entry is the renewer's view of a lease.
 type entry struct {
 	lease *lease
 	schedule
-	tries     int    // since the lease was last extended
-	last      target // of those tries
+	tries     int    // attempts since the lease was last extended
+	last      target // the address of the latest such attempt
 	notBefore time.Duration
 }
 
@@ -59,7 +59,7 @@ func newRenewer(c *cell, credentials *credentials) *renewer {
 	return r
 }
 
-// refresh is false once the lease has ended.
+// refresh copies the lease's schedule, and returns false if the lease has ended.
 func (e *entry) refresh(at time.Duration) bool {
 	fresh, isAlive := e.lease.scheduleAt(at)
 	if fresh.sent != e.sent {
@@ -73,7 +73,7 @@ func (e *entry) isNearlyDue(at time.Duration) bool {
 	return at >= e.notBefore && at >= (e.sent+e.renewAt)/2
 }
 
-// rank puts early deadlines first, but a lease that keeps failing lets others pass.
+// rank orders leases by deadline. Each attempt adds a penalty, so that others can go first.
 func (e *entry) rank() time.Duration {
 	return e.deadline + time.Duration(e.tries)*beat(e.lease.ttl)
 }
@@ -85,7 +85,7 @@ func (r *renewer) add(l *lease) {
 	e.refresh(now())
 	r.entries = append(r.entries, e)
 	if r.sentAt == 0 || now()-r.sentAt > idleTimeout {
-		r.probe(r.cell.choose(target{}), e, true) // it connects while there are descriptors
+		r.probe(r.cell.choose(target{}), e, true) // connect now, while a descriptor is available
 	}
 	r.scanByLocked(e.renewAt)
 }
@@ -175,7 +175,7 @@ func (r *renewer) startDue() {
 	}
 }
 
-// choose avoids a handshake, which may take long in a busy process.
+// choose prefers the connected address, because a handshake may be slow in a busy process.
 func (r *renewer) choose(missed target) target {
 	for _, each := range r.cell.targets(nil) {
 		if each == r.connected && each != missed {
@@ -192,8 +192,8 @@ func (r *renewer) noteMiss(t *renewal) {
 	}
 }
 
-// hasRoom limits the current tries, and so the dials. Overdue tries don't count: behind a balancer,
-// those that hang at one silent node would soon take all the room.
+// hasRoom limits the concurrent attempts, and so the new connections. Overdue attempts don't count:
+// behind a load balancer, those at one hung node would soon exhaust the limit.
 func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
 	room := singlesAtOnce
 	switch {
@@ -206,7 +206,7 @@ func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
 	}
 	freeAt := at + scanAtLeastEvery
 	for t := range r.tries {
-		// A short lease can't wait for the beat of a long one.
+		// Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
 		until := shorter(t.currentUntil, t.sent+beat(next.entries[0].lease.ttl))
 		if !t.isProbe && at < until {
 			room, freeAt = room-1, shorter(freeAt, until)
@@ -218,7 +218,7 @@ func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
 	return room > 0
 }
 
-// takeAlong leaves out very different TTLs: a large batch may take longer than a short lease has.
+// takeAlong adds only leases with similar TTLs: a large batch may be too slow for a short TTL.
 func (t *renewal) takeAlong(entries []*entry, at time.Duration) {
 	first := beat(t.entries[0].lease.ttl)
 	for _, e := range entries {

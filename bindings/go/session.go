@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	// An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
+	// The wait of an acquire's first request. It is short, so that a hung node is detected quickly.
 	shortWait   = 100 * time.Millisecond
 	longestWait = 5 * time.Second
-	pollEvery   = time.Second // for a waiter that may not keep a connection
+	pollEvery   = time.Second // for a waiter that can't long-poll for lack of descriptors
 	closeWithin = 10 * time.Second
 )
 
-// Session is a lease that renews itself, and the layer below [Client]. Any goroutine may use it,
-// but it makes its changes in turn: a Release waits for an Acquire that began before.
+// Session is an automatically renewed lease, and the layer below [Client]. It is safe for
+// concurrent use, but runs one call at a time: a Release waits for an earlier Acquire.
 type Session struct {
 	lease *lease
 	turn  chan struct{}
 	seq   atomic.Int64
-	idle  *time.Timer // ends it while a Client keeps it idle
+	idle  *time.Timer // closes the session if it stays idle in a Client's pool
 }
 
-// Open takes the endpoints of some nodes, or of a load balancer.
+// Open opens a session. nodes lists the endpoints of some nodes, or of a load balancer.
 func Open(nodes []string, ttl time.Duration) (*Session, error) {
 	t := terms{ttl: ttl}
 	if err := t.check(); err != nil {
@@ -48,7 +48,7 @@ func newSession(l *lease) *Session {
 	return &Session{lease: l, turn: make(chan struct{}, 1)}
 }
 
-// Acquire waits for the lock, and returns its token. It returns as soon as ctx ends.
+// Acquire waits for the lock until ctx is done, and returns its fencing token.
 func (s *Session) Acquire(ctx context.Context, name string) (string, error) {
 	select {
 	case s.turn <- struct{}{}:
@@ -59,7 +59,7 @@ func (s *Session) Acquire(ctx context.Context, name string) (string, error) {
 	if _, isRefused := err.(*Error); err != nil && !isRefused {
 		go func() {
 			if err := s.withdraw(s.lease.ctx); err != nil {
-				s.lease.end(because(ErrLost, err)) // else it might renew a hold that nobody knows
+				s.lease.end(because(ErrLost, err)) // or the lease may keep a grant that no caller has
 			}
 			<-s.turn
 		}()
@@ -72,13 +72,14 @@ func (s *Session) Acquire(ctx context.Context, name string) (string, error) {
 	return strconv.FormatUint(granted[0].Token, 10), nil
 }
 
-// Holds is to be asked before each step of the work. Give the token to what you write to.
+// Holds reports whether the lock with this token is certainly held. Call it before each step of the
+// work, and send the token with every write.
 func (s *Session) Holds(token string) bool {
 	number, err := strconv.ParseUint(token, 10, 64)
 	return err == nil && s.lease.holds(number)
 }
 
-// Release gives a lock back.
+// Release releases the lock that was granted with this token.
 func (s *Session) Release(name, token string) error {
 	number, err := strconv.ParseUint(token, 10, 64)
 	if err != nil {
@@ -89,7 +90,7 @@ func (s *Session) Release(name, token string) error {
 	return nameLoss(name, s.release(context.Background(), []hold{{Lock: name, Token: number}}))
 }
 
-// Close ends the session. If no node answers within 10 s, the lease expires by itself.
+// Close closes the session. If no node responds within 10 s, the lease is left to expire.
 func (s *Session) Close() error {
 	if s.lease.cell.ctx.Err() != nil {
 		return nil
@@ -101,8 +102,8 @@ func (s *Session) Close() error {
 	return s.delete(ctx)
 }
 
-// acquire repeats its request while that is queued. After an error other than the cell's refusal,
-// the outcome is unknown.
+// acquire sends the request, and polls while it is queued. After any error other than a rejection
+// by the cell, the outcome is unknown.
 func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 	asked.Seq = s.seq.Add(1)
 	d := &s.lease.cell.descriptors
@@ -119,7 +120,7 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 			return got.Granted, nil
 		}
 		most := shorter(s.lease.ttl/3, longestWait)
-		if got.isHinted { // the poll goes to the preferred target, which may be unresponsive
+		if got.isHinted { // the poll goes to the preferred address, which may be hung
 			most = shortWait
 		}
 		r.session, r.wait = "", d.nextWait(ctx, s, most)
@@ -142,8 +143,8 @@ func (s *Session) releaseBody(h hold) *change {
 	return &change{Seq: s.seq.Add(1), Lock: h.Lock, Token: h.Token}
 }
 
-// withdraw ends the wait of an abandoned acquire, and gives back what that was granted meanwhile.
-// It also works after the lease's deadline.
+// withdraw cancels an abandoned acquire at the cell, and releases anything that it was granted
+// meanwhile. It also works after the lease's deadline.
 func (s *Session) withdraw(ctx context.Context) error {
 	l := s.lease
 	got, err := l.cell.ask(ctx, ctx, l.request("/cancel", &change{Seq: s.seq.Add(1)}))

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// For so long a silent endpoint delays a client's first lock.
+// Upper bounds on how long an unresponsive address delays the client's first lock.
 const (
 	surveyWithin         = 3 * time.Second
-	surveyWithMembers    = time.Second            // the cell has a member for each address
-	surveyAfterAMajority = 250 * time.Millisecond // most addresses show this cell
+	surveyWithMembers    = time.Second            // if the cell has a member for each address
+	surveyAfterAMajority = 250 * time.Millisecond // once most addresses report this cell
 )
 
 var statusRequest = request{method: http.MethodGet, path: "/v1/status?stale=true"}
 
-// survey asks every address for its cell, before a client takes its first lock. Two cells would
-// grant the same locks, so a client that sees two uses neither.
+// survey asks every address for its cell ID before the client's first lock. Two cells could grant
+// the same lock, so a client that finds two uses neither.
 type survey struct {
 	done chan struct{}
 	err  error
@@ -30,7 +30,7 @@ func twoCells(one, other string) error {
 		"or make a new client if the cell was replaced", one, other)
 }
 
-// checkFamily fails unless the cell is the named one, or kin to it: the first halves are equal.
+// checkFamily accepts the pinned cell and its restored copies, whose IDs share the first half.
 func (c *cell) checkFamily(id string) error {
 	if strings.HasPrefix(id, c.named[:len(c.named)/2]) {
 		return nil
@@ -39,8 +39,8 @@ func (c *cell) checkFamily(id string) error {
 		fmt.Errorf("a node belongs to cell %.16s, but the endpoints name cell %s", id, c.named)}
 }
 
-// mayBeStranger also counts the errors with which a node rejects a client before it reads the
-// request, because they may come without the node's cell ID.
+// mayBeStranger reports whether err may come from a cell other than the pinned one. That includes a
+// node's rejection of the client itself, which may lack the node's cell ID.
 func (c *cell) mayBeStranger(err error) bool {
 	var refusal *Error
 	return c.named != "" && (isForeign(err) || errors.As(err, &refusal) &&
@@ -54,7 +54,7 @@ func (c *cell) confirmedID() string {
 	return c.id
 }
 
-// checkID fails for another cell than the client's own.
+// checkID returns an error if id belongs to a cell other than the client's own.
 func (c *cell) checkID(id string) error {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -74,7 +74,7 @@ func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
 	asked.acceptsAnyCell = true
 	got, err := c.pool.try(ctx, t, asked)
 	if err != nil && (isHungUp(ctx) || isOutOfDescriptors(err)) {
-		return "", err // a shortage of descriptors must not skip the check
+		return "", err // a lack of descriptors must not skip the cell check
 	}
 	if got == nil || got.Cell == "" {
 		return "", nil
@@ -85,12 +85,12 @@ func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
 	return got.Cell, nil
 }
 
-// confirm makes id the client's cell for life, unless the endpoints show another.
+// confirm binds the client to this cell permanently, unless the endpoints lead to another too.
 func (c *cell) confirm(ctx context.Context, id string) error {
 	c.mutex.Lock()
 	if c.survey == nil {
 		c.survey = &survey{done: make(chan struct{})}
-		go c.runSurvey(c.survey, id) // it outlasts an impatient caller
+		go c.runSurvey(c.survey, id) // the survey continues if the caller gives up
 	}
 	s := c.survey
 	c.mutex.Unlock()
