@@ -4,8 +4,8 @@
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 /**
- * The client's own AbortController and AbortSignal in one. Each request needs several, and Node's
- * are expensive to create and to abort. A program never sees a Scope.
+ * A lightweight AbortController and AbortSignal in one. Each request needs several, and Node's are
+ * expensive to create and to abort. Applications never see a Scope.
  */
 class Scope {
   constructor() {
@@ -35,7 +35,7 @@ class Scope {
 const listeners = new WeakMap();
 
 /**
- * Inside onAbort(), this closure would retain the first listener for as long as the signal lives.
+ * This is separate from onAbort(), where the closure would keep the first listener alive.
  * @param {AbortSignal} signal
  */
 function startListening(signal) {
@@ -47,7 +47,7 @@ function startListening(signal) {
 }
 
 /**
- * Adds only one listener to a signal, since Node warns at eleven.
+ * Shares one event listener per signal, because Node warns if a signal has more than ten.
  * @param {Scope | AbortSignal} signal
  * @param {() => void} listener
  * @returns {() => void} removes the listener
@@ -61,7 +61,7 @@ function onAbort(signal, listener) {
 }
 
 /**
- * Gives `work` a scope that aborts with any parent, at the limit, and when `work` has ended.
+ * Runs `work` with a scope that aborts with any parent, at the time limit, or when `work` settles.
  * @template T
  * @param {Parent[]} parents
  * @param {(scope: Scope) => Promise<T>} work
@@ -96,7 +96,7 @@ function abortable(promise, signal) {
 }
 
 /**
- * Resolves after that time, or as soon as a signal aborts.
+ * Resolves after `ms`, or as soon as a signal aborts.
  * @param {number} ms
  * @param {Parent[]} signals
  */

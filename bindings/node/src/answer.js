@@ -1,20 +1,20 @@
-// Tells the cell's own answers from those of gateways and of other cells.
+// Parses responses, and distinguishes the client's own cell from proxies and other cells.
 "use strict";
 
 const { HoldfastError } = require("./errors.js");
 
-// Part of the protocol: how a node's error message begins for another cell's session.
+// A node's error message for another cell's session starts with this protocol-defined text.
 const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
 
 /**
  * @typedef {{lock: string, token: string, permitNumbers?: number[]}} Hold
  * @typedef {{token: string, owner: import("../index").Owner & {reason: string}}} Holder
  * @typedef {import("./connections.js").Response} Response
- * @typedef {(id: string) => Error | undefined} CheckId Gives an error for another cell's ID.
+ * @typedef {(id: string) => Error | undefined} CheckId Returns an error for another cell's ID.
  *
- * @typedef {object} Answer The fields of all the answers that this package reads.
- * @property {number} sent when the try began that got this answer
- * @property {boolean} [isHinted] it comes from the leader hint instead of the preferred target
+ * @typedef {object} Answer A parsed response, with all fields that this package reads.
+ * @property {number} sent when the attempt that received this response was sent
+ * @property {boolean} [isHinted] it came from the leader hint instead of the preferred address
  * @property {number} validForMs
  * @property {Hold[]} holds
  * @property {number} [holdCount]
@@ -35,23 +35,23 @@ const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
  * @property {Error} [error]
  */
 
-/** The cell's own refusals. A gateway may send the same statuses with other bodies. */
+/** The cell's own rejections, by error code and status. A proxy may reuse these statuses. */
 const FINAL_CODES = new Map(Object.entries({
   invalidArgument: 400, permissionDenied: 403, unauthenticated: 403, notFound: 404,
   wouldBlock: 409, lockDelay: 409, deadlock: 409, notHeld: 409, cancelled: 409, conflict: 409,
   leaseNotFound: 410, compacted: 410, tooLarge: 413, unknownHost: 421, queued: 423,
   resourceExhausted: 429, internal: 500, unsupported: 501,
 }));
-/** These statuses don't say whether the server knows the route. */
+/** These statuses don't show whether the server supports the route. */
 const TRANSIENT_STATUSES = [408, 429, 500, 502, 503, 504];
 
-/** The failure of a try that has reached an HTTP server. */
+/** The failure of an attempt that received an HTTP response, but not a usable one. */
 class BadAnswer extends Error {}
 
-/** The status says that the request has failed, but not that the cell is unavailable. */
+/** An unusable response other than a node's own 503, so it may come from a proxy. */
 class BadStatus extends BadAnswer {}
 
-/** The response comes from another cell than the client's own, and counts as no response. */
+/** The response comes from a cell other than the client's own, and counts as no response. */
 class OtherCell extends BadAnswer {}
 
 /** @param {string} text */
@@ -67,20 +67,20 @@ function objectIn(text) {
 const excerpt = (text) => text.slice(0, 300).replace(/[^ -~]+/g, " ").trim();
 
 /**
- * Gives "" unless the value is a cell's ID.
+ * Returns the value if it is a valid cell ID, or else "".
  * @param {unknown} value
  */
 const cellIdIn = (value) => (/^(?!0+$)[0-9a-f]{16}$/.test(String(value)) ? String(value) : "");
 
 /**
- * Gives an error if the response, or one result of a batch, comes from another cell.
+ * Returns an error if the response, or one result of a batch, comes from another cell.
  * @param {Response} response
  * @param {CheckId | undefined} checkId
  * @param {{message: unknown}} [refusal]
- * @param {() => string} [quote] gives the refusal as an error message shows it
+ * @param {() => string} [quote] formats the rejection for an error message
  */
 function otherCell({ cell }, checkId, refusal, quote) {
-  // A node of 0.5.0 sends no header, and a proxy may strip it.
+  // Nodes before 0.6.0 send no Holdfast-Cell header, and a proxy may remove it.
   if (refusal && quote && String(refusal.message).startsWith(FOREIGN_SESSION_PREFIX)) {
     return new OtherCell(quote());
   }
@@ -88,7 +88,7 @@ function otherCell({ cell }, checkId, refusal, quote) {
 }
 
 /**
- * Gives the code of an error that a node has written.
+ * Returns the error code in a response body, or undefined if it is not one of a node's codes.
  * @param {string} text
  */
 function codeIn(text) {
@@ -104,7 +104,7 @@ function badAnswer({ status, text }) {
 }
 
 /**
- * Throws unless the response comes from the session's own cell, and settles the request.
+ * Parses a response, and throws unless it is a final result from the client's own cell.
  * @param {string} method
  * @param {Response} response
  * @param {CheckId} [checkId] without it, any cell may respond to a read
@@ -128,7 +128,7 @@ function readAnswer(method, response, checkId) {
 }
 
 /**
- * Gives a result for each session of POST /v1/renew, or null if the server refuses that route.
+ * Returns a result for each session of POST /v1/renew, or null if the server rejects that route.
  * @param {Response} response
  * @param {number} count
  * @param {CheckId} checkId
@@ -160,8 +160,8 @@ function readBatch(response, count, checkId) {
 }
 
 /**
- * Gives the response that each change of POST /v1/batch would have received alone, or null if the
- * server refuses the batch. Throws if the batch has failed.
+ * Returns the response that each change of POST /v1/batch would have received alone, or null if the
+ * server rejects batches. Throws if the batch has failed.
  * @param {Response} response
  * @param {number} count
  * @param {CheckId} checkId

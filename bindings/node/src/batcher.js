@@ -1,7 +1,7 @@
 // Combines the first attempts of concurrent acquires and releases in one POST /v1/batch.
 //
 // A batch collects the changes of one turn of the event loop, and never waits for a timer or for a
-// response. Each change's Race takes the batch for its own first attempt, and retries alone.
+// response. Each change's Race treats the batch as its first attempt, and retries separately.
 "use strict";
 
 const { Buffer } = require("node:buffer");
@@ -10,7 +10,7 @@ const { splitBatch } = require("./answer.js");
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 
-const MAX_ALONE = 4; // while fewer first attempts are in flight, a change is sent at once
+const MAX_ALONE = 4; // up to this many first attempts in flight are sent unbatched
 const MAX_CHANGES = 64;
 const MAX_BYTES = 64 << 10;
 const PAUSE_AFTER_REFUSAL_MS = 10000;
@@ -30,7 +30,7 @@ class Batcher {
   constructor(router) {
     this._router = router;
     this._inBackground = captureContext();
-    /** @type {Set<Race>} those in their first attempt, batched or not */
+    /** @type {Set<Race>} the races in their first attempt, batched or not */
     this._inFlight = new Set();
     /** @type {Map<Race, Entry>} */
     this._pending = new Map();
@@ -38,7 +38,7 @@ class Batcher {
   }
 
   /**
-   * Takes a change before its first attempt. Gives false if the race is to send it alone.
+   * Offers a change for batching. Returns false if the race must send its first attempt alone.
    * @param {Race} race
    * @param {object} change an element of the batch's `changes`
    */

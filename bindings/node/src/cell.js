@@ -1,4 +1,4 @@
-// Sends requests to the endpoints, and knows which cell they belong to.
+// Sends requests to the endpoints, and tracks which cell they belong to.
 "use strict";
 
 const { Scope, abortable, scoped, sleep } = require("./abort.js");
@@ -17,12 +17,12 @@ const { Turns } = require("./turns.js");
 
 const OPEN_WITHIN_MS = 30000;
 const CLOSE_WITHIN_MS = 10000;
-// So many sessions open or close at once, and so many other requests begin at once. Each may need
-// a handshake, so a larger burst would delay the renewals.
+// The most concurrent requests that open or close sessions, and the most other requests that start
+// at once. Each may need a handshake, so a larger burst would delay the renewals.
 const MAX_OPENINGS = 64;
 const MAX_BURST = 128;
 const LONGEST_WAIT_MS = 5000;
-// While descriptors are short, only the oldest waiters keep a connection. The others poll.
+// While file descriptors are short, only this many waiters long-poll. The others poll briefly.
 const MAX_CONNECTED_WAITERS = 8;
 const POLL_EVERY_MS = 1000;
 
@@ -41,12 +41,12 @@ class Cell {
     this.credentials = credentials;
     /** @type {Router} */
     this.router = new Router(endpoints, credentials, named, (id) => this.checkId(id));
-    /** Runs work that doesn't belong to one caller. */
+    /** Runs shared work outside the calling task's AsyncLocalStorage context. */
     this.inBackground = captureContext();
     this._renewer = new Renewer(this.router, credentials, log);
     /** @type {Set<object>} the acquires and observers that are waiting, the oldest first */
     this.waiters = new Set();
-    /** Aborts with the client, and ends all requests. */
+    /** Aborts when the client closes, which cancels all requests. */
     this.signal = new Scope();
     this._openings = new Turns(MAX_OPENINGS);
     this._burst = new Turns(MAX_BURST);
@@ -73,14 +73,14 @@ class Cell {
   }
 
   /**
-   * A limit for scoped(), after which the cell counts as unavailable.
+   * Returns a time limit, after which the work fails with the code `unavailable`.
    * @param {number} ms
    */
   within(ms) {
     return { ms, error: () => unavailable(this.router.lastFailure) };
   }
 
-  /** @param {string} id gets an error unless it has the first half of the named cell's */
+  /** @param {string} id yields an error unless its first half matches the pinned cell ID */
   checkFamily(id) {
     const { named } = this.router;
     return id.startsWith(named.slice(0, 8)) ? undefined
@@ -88,7 +88,7 @@ class Cell {
   }
 
   /**
-   * Gives an error for another cell than the client's own.
+   * Returns an error if `id` belongs to a cell other than the client's own.
    * @param {string} id
    */
   checkId(id) {
@@ -97,12 +97,12 @@ class Cell {
   }
 
   /**
-   * Makes `id` the client's cell for life, unless the endpoints show another.
+   * Binds the client to this cell permanently, unless the endpoints lead to another too.
    * @param {string} id
    * @param {Scope} signal
    */
   async confirm(id, signal) {
-    // The survey outlasts an impatient caller.
+    // The survey continues if the caller gives up.
     this._survey = this._survey || this.inBackground(() => survey(this, id).then(
       () => { this._id = this.router.hint.cell = id; },
       (error) => {
@@ -114,7 +114,7 @@ class Cell {
   }
 
   /**
-   * Sends overlapping tries until the cell answers one, or the signal aborts.
+   * Sends overlapping attempts until the cell responds to one, or the signal aborts.
    * @param {Request} request
    * @param {Scope} signal
    */
@@ -125,7 +125,7 @@ class Cell {
   }
 
   /**
-   * Reads from the client's own cell. If it has none yet, the read establishes it as a lock would.
+   * Reads from the client's own cell. The first read binds the client to a cell, as a lock would.
    * @param {Request} request
    * @param {Scope} signal
    */
@@ -136,7 +136,7 @@ class Cell {
   }
 
   /**
-   * Gives the wait of a waiter's next long poll, once that may be sent.
+   * Returns the waitMs of a waiter's next poll. While descriptors are short, it may sleep first.
    * @param {object} waiter
    * @param {number} leftMs until the waiter gives up
    * @param {number} longestMs
@@ -146,7 +146,7 @@ class Cell {
     if (this.router.isShortOfDescriptors() &&
         [...this.waiters].indexOf(waiter) >= MAX_CONNECTED_WAITERS) {
       const until = now() + leftMs;
-      // Polls would take each descriptor that comes free, and other requests have time limits.
+      // Polls yield, or they would take every freed descriptor from requests with time limits.
       const mustYield = () => this.router.postponesPolls() && now() < until &&
         !signals.some((signal) => signal && signal.aborted);
       do {
@@ -158,7 +158,7 @@ class Cell {
   }
 
   /**
-   * For the requests that open and close sessions.
+   * Sends a request that opens or closes a session, within the limit of MAX_OPENINGS.
    * @param {Request} request
    * @param {Scope} signal
    */

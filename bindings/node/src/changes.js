@@ -1,4 +1,4 @@
-// The numbered changes of one lease. The caller makes one at a time.
+// Sends one lease's acquires and releases, with sequence numbers. Callers send one at a time.
 "use strict";
 
 const { now } = require("./clock.js");
@@ -18,8 +18,8 @@ class Changes {
   }
 
   /**
-   * Repeats its request while that is queued. Gives null if it still is at `until`. The outcome is
-   * unknown then, and after any error but the cell's refusal.
+   * Sends the acquire, and polls while it is queued. Returns null if it is still queued at `until`.
+   * The outcome is then unknown, as it is after any error other than a rejection by the cell.
    * @param {object} asked
    * @param {number} until
    * @param {Scope} [signal]
@@ -39,7 +39,7 @@ class Changes {
         }
         if (onQueued) onQueued();
         if (now() >= until) return null;
-        // The poll goes to the preferred target, which may be unresponsive if the leader responded.
+        // Poll briefly after a hinted response: the preferred address may be unresponsive.
         const longestMs = isHinted ? SHORT_WAIT_MS : this.lease.terms.ttlMs / 3;
         waitMs = await this._nextWaitMs(until, longestMs, signal);
       }
@@ -60,8 +60,8 @@ class Changes {
   }
 
   /**
-   * Ends the wait of an abandoned acquire, and gives back what that was granted meanwhile. It also
-   * works after the lease's deadline.
+   * Cancels an abandoned acquire at the cell, and releases anything that it was granted meanwhile.
+   * It also works after the lease's deadline.
    * @param {Scope} signal
    */
   async withdraw(signal) {
@@ -85,7 +85,7 @@ class Changes {
   }
 
   /**
-   * Gives the wait of an acquire's next request, once that may be sent.
+   * Returns the waitMs of an acquire's next poll, once that poll may be sent.
    * @param {number} until
    * @param {number} longestMs
    * @param {Scope} [signal]

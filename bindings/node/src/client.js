@@ -1,4 +1,4 @@
-// The shared client. It gives each hold a session to itself.
+// The client that an application shares. It uses a separate session for each grant.
 "use strict";
 
 const { Scope, scoped } = require("./abort.js");
@@ -14,7 +14,7 @@ const {
 } = require("./options.js");
 const { Pool } = require("./pool.js");
 
-// The cell itself ends a wait at its timeout. A silent cell gets this much longer.
+// How long past its timeout a call waits for an unresponsive cell, and the least total wait.
 const TIMEOUT_GRACE_MS = 500;
 const SHORTEST_PATIENCE_MS = 2000;
 
@@ -140,7 +140,7 @@ class Client {
         const session = await this._pool.take(terms, scope);
         try {
           const holds = await session.acquire(asked, until, scope, () => { wasQueued = true; });
-          if (scope.aborted) session.lease.tokens.clear(); // the program never sees this grant
+          if (scope.aborted) session.lease.tokens.clear(); // the caller never receives this grant
           scope.throwIfAborted();
           if (holds) return new Grant(this._pool, session, holds, maxHoldMs);
           this._pool.recycle(session);
@@ -153,7 +153,7 @@ class Client {
           if (scope.aborted) this._pool.recycle(session);
           else this._pool.discard(session);
           if (wasQueued && now() >= until && hasCode(error, "unavailable")) return null;
-          // A waiter that lost its session queues again.
+          // If the session was lost during the wait, queue again.
           if (!hasCode(error, "leaseLost")) throw error;
         }
       }

@@ -1,8 +1,8 @@
-// A monotonic clock that goes on while the machine sleeps, as the cell's leases do.
+// A monotonic clock that keeps running while the machine is suspended, as leases do.
 "use strict";
 
 const { uptime } = require("node:os");
-const { performance } = require("node:perf_hooks"); // fake timers replace the global one
+const { performance } = require("node:perf_hooks"); // tests may fake the global object
 
 const NOISE_MS = 20;
 
@@ -10,11 +10,11 @@ const bootMs = uptime() * 1000 - performance.now();
 let wallOffsetMs = Date.now() - performance.now();
 let sleptMs = 0;
 
-/** In milliseconds. */
+/** Returns the time in milliseconds. */
 function now() {
   const awakeMs = performance.now();
   const offsetMs = Date.now() - awakeMs;
-  // The wall clock has jumped: the machine slept, or somebody set it. The uptime tells which.
+  // The wall clock jumped. The uptime shows whether the machine was suspended or the clock set.
   if (Math.abs(offsetMs - wallOffsetMs) > NOISE_MS) {
     wallOffsetMs = offsetMs;
     sleptMs = Math.max(sleptMs, uptime() * 1000 - performance.now() - bootMs);

@@ -1,4 +1,4 @@
-// A pool of connections, and the tries that are under way on them.
+// A pool of connections, and the attempts that are in flight on them.
 "use strict";
 
 const http = require("node:http");
@@ -10,15 +10,15 @@ const { captureContext } = require("./context.js");
 
 const LONGEST_TRY_MS = 30000;
 const MAX_ANSWER_LENGTH = 8 << 20;
-// A handshake takes milliseconds of the event loop. Hundreds in one turn would make all tries
-// overdue, whose retries would bring more handshakes.
+// A TLS handshake blocks the event loop for milliseconds. Hundreds in one turn would make all
+// attempts overdue, and their retries would cause more handshakes.
 const HANDSHAKES_PER_TURN = 2;
-// It keeps the connections of a whole burst (cell.js), which would else dial again and again.
+// The pool fits a whole burst of requests (see cell.js), so that the next burst needn't reconnect.
 const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
 
 /**
  * @typedef {import("./endpoint.js").Target} Target
- * @typedef {{method: string, path: string, body?: object | string}} Message A string is JSON.
+ * @typedef {{method: string, path: string, body?: object | string}} Message A string body is JSON.
  *
  * @typedef {object} Response
  * @property {number} status
@@ -33,14 +33,14 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
  * @property {Promise<Response>} response
  * @property {() => void} hangUp
  * @property {() => void} unref lets the process exit without the response
- * @property {boolean} hasMissed it was overdue, or has failed
- * @property {boolean} isLongWait the node keeps it on purpose
- * @property {boolean} isHinted it went to the leader instead of the preferred target
+ * @property {boolean} hasMissed it is overdue, or has failed
+ * @property {boolean} isLongWait it is a long poll, which the node holds open
+ * @property {boolean} isHinted it went to the leader hint instead of the preferred address
  * @property {boolean} isBatch it carries several changes
  * @property {number} users how many requests still want its response
  */
 
-/** The failure of a try that the client itself has ended. */
+/** The failure of an attempt that the client itself has cancelled. */
 class HungUp extends Error {}
 
 /** @param {Error & {code?: string}} error */
@@ -75,12 +75,12 @@ class Connections {
   }
 
   /**
-   * Calls `send` now, or in a later turn of the event loop if this one has had its handshakes.
+   * Calls `send` now, or in a later turn of the event loop if HANDSHAKES_PER_TURN is reached.
    * @param {() => void} send
    */
   whenReady(send) {
     if (this.isReady()) return send();
-    const asCaller = captureContext(); // another caller's handshake has scheduled that turn
+    const asCaller = captureContext(); // the later turn runs in another caller's context
     this._deferred.add(() => asCaller(send));
   }
 
@@ -145,7 +145,7 @@ class Connections {
     return [this._plain, this._secure].flatMap((agent) => Object.values(agent.freeSockets).flat());
   }
 
-  /** A connection keeps its first certificates, so renewed ones need a new agent. */
+  /** Replaces the agent after a reload, because connections keep their original certificates. */
   _secureAgent() {
     if (this._context !== this._credentials.current()) {
       this._secure.maxFreeSockets = 0;
@@ -157,7 +157,7 @@ class Connections {
   }
 
   /**
-   * A pooled socket and its idle timer outlive the request for which they are created.
+   * Creates sockets in the background context, because pooled sockets outlive their first request.
    * @param {{Agent: any}} protocol
    * @param {object} [options]
    */

@@ -4,8 +4,8 @@
 const { AsyncResource } = require("node:async_hooks");
 
 /**
- * Gives a function that runs work in the current context. The parts of a client call this in their
- * constructors, and so capture the context of connect().
+ * Returns a function that runs work in the current context. The client's components call this in
+ * their constructors, and so capture the context of connect().
  * @returns {<T>(work: () => T) => T}
  */
 function captureContext() {

@@ -1,4 +1,4 @@
-// The TLS context, kept in step with its PEM files.
+// The TLS context, which is reloaded when its PEM files change.
 "use strict";
 
 const { Buffer } = require("node:buffer");
@@ -23,7 +23,7 @@ function readFile(path, role) {
   try {
     return readFileSync(path, "utf8");
   } catch (error) {
-    // Node's error quotes the path, which may be a key's text by mistake. Base64 has no dots.
+    // The path may be key material by mistake, so show it only if it has a file extension.
     const shown = /^.{0,200}\.\w{1,8}$/.test(path) ? ` ${path}` : "";
     throw new Error(
       `the ${role}${shown} is neither PEM text nor a readable file: ${Object(error).code}`);
@@ -47,13 +47,13 @@ function intermediateIn(pem) {
     const { subject, issuer, raw } = new X509Certificate(pem);
     return subject === issuer ? undefined : raw;
   } catch {
-    return undefined; // the certificates before a damaged one still count
+    return undefined; // a damaged certificate must not invalidate the others
   }
 }
 
 /**
- * OpenSSL ends a chain only at a root, or at a certificate that is marked as trusted. Node 18 has
- * no `allowPartialTrustChain`.
+ * Marks intermediate CAs as trusted, because OpenSSL ends a chain only at a root or at a marked
+ * certificate. Node 18 has no `allowPartialTrustChain`.
  * @param {string} ca
  */
 function trustIntermediates(ca) {
@@ -67,7 +67,8 @@ function trustIntermediates(ca) {
 }
 
 /**
- * 0 before a chain is valid, 2 while it is, and 1 afterwards: it still renews then (A11).
+ * Returns 0 for a chain that isn't valid yet, 1 if it has expired, and 2 if it is valid. An expired
+ * certificate can still renew leases (A11).
  * @param {string} pem
  */
 function worth(pem = "") {
@@ -95,12 +96,12 @@ class Credentials {
     }
   }
 
-  /** Gives another object once the files have changed, and undefined if there are none. */
+  /** Returns the TLS context, or undefined without TLS files. A reload creates a new object. */
   current() {
     try {
       if (now() - this._readAt >= REREAD_EVERY_MS) this._read();
     } catch {
-      // In the middle of a renewal the files don't fit, and the old ones serve on.
+      // The files may not match during a rotation, so keep the old ones.
     }
     return this._context;
   }
@@ -112,7 +113,7 @@ class Credentials {
     const contents = [ca, cert, key].join();
     if (contents === this._contents) return;
     if (this._cert && worth(cert) < worth(this._cert)) return; // the issuer's clock may be ahead
-    // createSecureContext() takes an empty file for none, and any text for a CA.
+    // createSecureContext() would ignore an empty file, and accept any text as a CA.
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");
     this._context = createSecureContext({ ca: ca && trustIntermediates(ca), cert, key });

@@ -1,4 +1,4 @@
-// Asks who holds a lock. That needs no session.
+// Reads a lock's holders, which needs no session.
 "use strict";
 
 const { scoped } = require("./abort.js");
@@ -17,7 +17,7 @@ function lockRequest(name) {
     path: `/v1/lock?name=${encodeURIComponent(name)}`,
     ttlMs: DEFAULT_TTL_MS,
     failsOnTls: true,
-    // A gateway's empty answer must not pass for a free lock.
+    // A proxy's empty response is not a free lock.
     check: (answer) => (answer.error || answer.name === name
       ? undefined : new Error("the response doesn't describe the requested lock")),
   };

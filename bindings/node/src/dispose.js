@@ -14,7 +14,7 @@ if (!Object(Symbol).asyncDispose) {
  */
 function makeDisposable({ prototype }, dispose) {
   const { asyncDispose } = Object(Symbol);
-  if (!asyncDispose) return; // the built-in objects are frozen
+  if (!asyncDispose) return; // Symbol is frozen, so the polyfill above failed
   Object.defineProperty(prototype, asyncDispose, {
     value() {
       return dispose(this);

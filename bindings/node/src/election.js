@@ -1,4 +1,4 @@
-// Reads and follows the leader of an election. That needs no session.
+// Reads and observes the leader of an election, which needs no session.
 "use strict";
 
 const { Buffer } = require("node:buffer");
@@ -11,7 +11,7 @@ const { hasCode } = require("./errors.js");
 const { DEFAULT_TTL_MS, readSignal } = require("./options.js");
 const { pauseMs } = require("./pace.js");
 
-const MAX_EVENTS = 16; // they only trigger a read of the lock, and each may carry a large value
+const MAX_EVENTS = 16; // events only trigger a read of the lock, and may carry large values
 const LONGEST_PAUSE_MS = 1000;
 
 /**
@@ -41,7 +41,7 @@ async function leader(cell, name, signals) {
 }
 
 /**
- * A gateway's empty response must not pass for a page.
+ * Rejects a response without a page of items, such as a proxy's empty response.
  * @param {"revision" | "upto"} field
  * @returns {(answer: Answer) => Error | undefined}
  */
@@ -51,7 +51,7 @@ const checkPage = (field) => ({ error, items, [field]: cursor }) => {
 };
 
 /**
- * Gives 0 unless the lock is an election with a leader.
+ * Returns the leader's token, or 0 unless the lock is an election with a leader.
  * @param {Answer} lock
  */
 const termOf = ({ kind, holders: [holder] = [] }) =>
@@ -81,7 +81,7 @@ class Watch {
   }
 
   async readLeader() {
-    // A lock's own revision is that of its last change, which may have been compacted long ago.
+    // Take the cursor from a key listing. The lock's own revision may have been compacted.
     if (this._cursor === undefined) {
       const path = `/v1/keys?prefix=${this._name}&limit=1`;
       const { error, revision } = await this._read({ path, check: checkPage("revision") });
@@ -107,7 +107,7 @@ class Watch {
   }
 
   /**
-   * Without the header Holdfast-Cell, a response can come from a restored copy of the cell.
+   * Rejects an older term: without Holdfast-Cell, it can come from a restored copy of the cell.
    * @param {Answer} lock
    */
   _checkLock(lock) {
@@ -136,7 +136,7 @@ class Watch {
 
   /** @param {Pick<import("./race.js").Request, "path" | "waitMs" | "check">} fields */
   async _read(fields) {
-    // At first a TLS error means a wrong configuration. Later it may be a certificate rotation.
+    // At first a TLS error suggests misconfiguration. Later it may be a certificate rotation.
     const request = {
       ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: !this._hasConnected,
     };
@@ -153,7 +153,7 @@ class Watch {
  * @param {Cell} cell
  * @param {string} name
  * @param {ReadOptions} options
- * @param {Scope} closing of the client
+ * @param {Scope} closing aborts when the client closes
  * @returns {import("../index").Observer}
  */
 function observe(cell, name, options, closing) {

@@ -1,4 +1,4 @@
-// One entry of the endpoints, with its addresses.
+// One configured endpoint, and the addresses that its host name resolves to.
 "use strict";
 
 const { lookup } = require("node:dns/promises");
@@ -8,7 +8,7 @@ const { captureContext } = require("./context.js");
 const { invalid } = require("./errors.js");
 
 const HEADERS = { "Content-Type": "application/json" };
-// Renewals overlap, so a node may wait for a slow leader instead of responding with 503 after 3 s.
+// Renewal attempts overlap, so ask the node to wait 30 s for a slow leader instead of 3 s.
 const RENEWAL_HEADERS = { ...HEADERS, "Holdfast-Timeout-Ms": "30000" };
 const DEFAULT_PORT = "7420";
 const ENDPOINT = /^(https?:\/\/)?(?:[^/]*@)?(\[.*?\]|[^:/;'"]+)(?::(\d+))?([/?#].*)?$/i;
@@ -23,14 +23,14 @@ class Target {
   constructor(endpoint, address) {
     this.endpoint = endpoint;
     this.address = address;
-    /** When it last extended a lease. */
+    /** When this address last extended a lease. */
     this.renewedAt = -Infinity;
-    /** False for a node without POST /v1/renew, and for a proxy that refuses it. */
+    /** False if the node or proxy at this address rejects POST /v1/renew. */
     this.takesBatches = true;
     this.probedAt = -Infinity;
-    /** How often in a row a batch has failed, and a single renewal right after it has not. */
+    /** How many times in a row a single renewal succeeded right after a batch had failed. */
     this.strikes = 0;
-    /** When it last refused POST /v1/batch. */
+    /** When this address last rejected POST /v1/batch. */
     this.refusedChangesAt = -Infinity;
   }
 }
@@ -45,13 +45,13 @@ const hostOf = (url) => url.hostname.replace(/^\[|\]$/g, "");
 function urlOf(text, hasTls) {
   const [, scheme, host, port, path = ""] = ENDPOINT.exec(text) || [];
   try {
-    // URL would take a port alone for an IPv4 address.
+    // new URL() would parse a bare port number as an IPv4 address.
     if (host && !/^\d+$/.test(host) && Number(port) !== 0) {
       if (scheme) return new URL(text);
       return new URL(`${hasTls ? "https" : "http"}://${host}:${port || DEFAULT_PORT}${path}`);
     }
   } catch {
-    // The message below says more.
+    // The error below is more helpful than that of new URL().
   }
   throw invalid(`the endpoint ${JSON.stringify(text)} must be HOST:PORT, a URL or unix:PATH`);
 }
@@ -59,7 +59,7 @@ function urlOf(text, hasTls) {
 class Endpoint {
   /**
    * @param {string} text
-   * @param {boolean} hasTls then HOST:PORT means HTTPS
+   * @param {boolean} hasTls if true, HOST:PORT means HTTPS
    */
   constructor(text, hasTls) {
     this._socketPath = text.startsWith("unix:") ? text.slice("unix:".length) : undefined;
@@ -71,18 +71,18 @@ class Endpoint {
     this._targets = [new Target(this, this._host)];
     this._resolveAt = this._socketPath || isIP(this._host) ? Infinity : -Infinity;
     this._inBackground = captureContext();
-    /** Settles when the latest look-up has ended. */
+    /** Settles when the latest DNS lookup has finished. */
     this.resolved = Promise.resolve();
   }
 
-  /** Never waits for DNS, because a renewal must not. It gives the last known addresses. */
+  /** Returns the last known addresses. It never waits for DNS, which would delay renewals. */
   targets() {
     if (now() >= this._resolveAt) this.resolved = this._inBackground(() => this._resolve());
     return this._targets;
   }
 
   /**
-   * Gives the targets that a node's address refers to, by their name or by their IP address.
+   * Returns this endpoint's targets that match a node's address, by host name or by IP address.
    * @param {string} hostAndPort
    */
   targetsAt(hostAndPort) {
@@ -91,7 +91,7 @@ class Endpoint {
       if (this._socketPath || url.port !== this._url.port) return [];
       return this.targets().filter(({ address }) => [this._host, address].includes(hostOf(url)));
     } catch {
-      return []; // it is malformed
+      return []; // the address is malformed
     }
   }
 
@@ -118,7 +118,7 @@ class Endpoint {
       this._targets = found.map(({ address }) => address).sort().map((address) =>
         this._targets.find((known) => known.address === address) || new Target(this, address));
     } catch {
-      // The old addresses stay. If there are none, the try reports the name.
+      // Keep the old addresses. If there are none, the attempt fails with the DNS error.
     }
     this._resolveAt = now() + RESOLVE_EVERY_MS;
   }

@@ -1,8 +1,8 @@
-// The package's one class of errors.
+// HoldfastError, and helpers that create and test it.
 "use strict";
 
 /**
- * Under Jest, Node's own errors come from another realm, and fail `instanceof`.
+ * Avoids `instanceof`, which fails under Jest for Node's own errors: they come from another realm.
  * @param {unknown} value
  * @returns {value is Error}
  */
@@ -59,7 +59,7 @@ function rewordLoss(message, error) {
 const nameLoss = (lock, error) => rewordLoss(`lost lock ${JSON.stringify(lock)}`, error);
 
 /**
- * The same for a lock that the lost session was to acquire.
+ * Rewords a `leaseLost` error for a session that was lost while it acquired the lock.
  * @param {string} lock
  * @param {Error} error
  */

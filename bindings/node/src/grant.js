@@ -1,4 +1,4 @@
-// One hold of a lock, or of several that were taken together.
+// A granted lock, or several locks that were acquired together.
 "use strict";
 
 const { abortable, onAbort, scoped } = require("./abort.js");
@@ -54,13 +54,13 @@ class Grant {
       throw this.signal.reason;
     }
     this._unlink();
-    session.lease.endsAt = Infinity; // the session's next grant must not inherit it
-    // A listener may call release(), which must find this call under way.
+    session.lease.endsAt = Infinity; // the session's next grant must not inherit the time limit
+    // Set _released before aborting the signal, because a listener may call release().
     const released = scoped([], (signal) => this._send(signal), cell.within(CLOSE_WITHIN_MS))
       .catch((error) => {
         const { timedOut } = session.lease;
         this._pool.discard(session);
-        // The work ended while the lock was held, so a deadline that passes now is no loss.
+        // The work finished under the lock, so a lease deadline that passes now is not a loss.
         if (timedOut || hasCode(error.cause, "closed")) throw unavailable(cell.router.lastFailure);
         const outcome = hasCode(error, "notHeld") ? lost(error) : error;
         this._logLoss(outcome);
@@ -85,7 +85,7 @@ class Grant {
       this._pool.keepIdle(session);
       return;
     }
-    // Only the end of its lease leaves a lock in its minimum hold. The renewal finds a loss.
+    // A release would skip the minimum hold time, so close the lease. Renew first to detect loss.
     await session.lease.post("renew", {}, signal);
     const error = await abortable(this._pool.discard(session), signal);
     if (error) throw error;
@@ -97,14 +97,14 @@ class Grant {
  * @param {Grant} grant
  */
 async function releaseAfterWork(grant) {
-  // A loss counts more than the error that it has caused in the work. An unanswered release
-  // spoils nothing: the work ended under the lock.
+  // A loss overrides the work's own error, which it may have caused. An unconfirmed release is not
+  // an error, because the work finished under the lock.
   await grant.release().catch((error) => {
     if (hasCode(error, "leaseLost")) throw error;
   });
 }
 
-// A program that has called release() has received the outcome there.
+// If the application has called release(), that call has already reported the outcome.
 makeDisposable(Grant, (grant) =>
   (grant._released ? grant._released.catch(() => {}) : releaseAfterWork(grant)));
 

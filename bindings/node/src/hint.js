@@ -1,13 +1,13 @@
-// Finds the leader among the client's own targets, so that changes needn't pass through a follower.
+// Tracks which of the client's addresses is the leader, so that changes can bypass the followers.
 //
-// A hint is only a shortcut. It is verified before it is used, and dropped at the first doubt.
+// A hint is only an optimization. It is verified before use, and dropped at the first failure.
 "use strict";
 
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
-// A follower notices a frozen leader after about 650 ms, and a hint must not delay the failover.
+// An attempt at the hint must time out before a follower would detect a hung leader (650 ms).
 const PATIENCE_MS = 250;
 const FIRST_PAUSE_MS = 1000;
 const LONGEST_PAUSE_MS = 30000;
@@ -30,9 +30,9 @@ function areOfOneKind([first, ...others]) {
 class LeaderHint {
   /** @param {import("./router.js").Router} router */
   constructor(router) {
-    /** The ID of the client's cell. There is no hint until that is established. */
+    /** The ID of the client's cell. There is no hint until a survey has confirmed it. */
     this.cell = "";
-    /** How long the hinted target may take to respond, in addition to a request's own wait. */
+    /** The timeout of an attempt that is sent to the hint, in addition to the request's waitMs. */
     this.patienceMs = PATIENCE_MS;
     this._router = router;
     this._isEnabled = areOfOneKind(router.endpoints);
@@ -45,7 +45,7 @@ class LeaderHint {
     this._pausedAt = -Infinity;
   }
 
-  /** Gives the leader's target, if there is a hint. */
+  /** Returns the leader's target, or undefined if there is no hint. */
   target() {
     const target = this._leader && this._leader.target;
     if (target && !target.endpoint.targets().includes(target)) this.drop(target); // DNS has changed
@@ -63,7 +63,7 @@ class LeaderHint {
   }
 
   /**
-   * Takes every response that the client receives.
+   * Updates the hint from a response's Holdfast-Leader header. It is called for every response.
    * @param {Target} source
    * @param {Response} response
    */
@@ -90,7 +90,7 @@ class LeaderHint {
   /** @param {string} address */
   async _check(address) {
     const [began, failures] = [now(), this._failuresOf(address)];
-    // Only configured endpoints are dialled. The addresses of one name take turns.
+    // Connect only to configured endpoints. After a failure, try the name's next address.
     const targets = this._router.endpoints.flatMap((endpoint) => endpoint.targetsAt(address));
     const target = targets[failures % targets.length];
     this._isChecking = true;
@@ -106,7 +106,7 @@ class LeaderHint {
   }
 
   /**
-   * Uses the pool of the changes, which leaves a connection open for them.
+   * Checks the leader's status over the main pool, which leaves a connection open for changes.
    * @param {Target} target
    * @param {string} address
    */

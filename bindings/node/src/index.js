@@ -1,9 +1,9 @@
 // Locks and elections from a Holdfast cell, over its HTTP API. index.d.ts describes the interface.
 //
-// The layers, from the top: a Client gives each hold a Session of its own. A Session makes the
-// changes of one Lease, which keeps the deadline. A Cell runs a Race of tries for each change, and
-// has one Renewer for all leases. Both ask the Router for an address, and send over Connections.
-// A change's first attempt follows the Router's LeaderHint, and its Batcher may combine several.
+// A Client uses a separate session for each grant. A session's Changes sends the requests of one
+// Lease, which tracks the deadline. The Cell runs a Race of overlapping attempts for each request,
+// and has one Renewer for all leases. Both get addresses from the Router, and send on Connections.
+// A change's first attempt goes to the Router's LeaderHint, and the Batcher may combine several.
 "use strict";
 
 const { Client } = require("./client.js");
@@ -16,5 +16,5 @@ function connect(config = {}) {
   return new Client(config);
 }
 
-// CommonJS serves `import` too: Node finds the names in this literal.
+// `import` works too, because Node detects the exported names in this object literal.
 module.exports = { HoldfastError, Session, connect, lead };

@@ -1,4 +1,4 @@
-// A lease, which knows until when its holds are certain. The renewer keeps it alive.
+// A lease, and the deadline until which its locks are certainly held. The Renewer extends it.
 "use strict";
 
 const { Scope, scoped } = require("./abort.js");
@@ -11,7 +11,7 @@ const { beatMs } = require("./pace.js");
 /**
  * @typedef {import("./answer.js").Answer} Answer
  * @typedef {import("./cell.js").Cell} Cell
- * @typedef {{ttlMs: number, minHoldMs: number}} Terms What a lease is opened with.
+ * @typedef {{ttlMs: number, minHoldMs: number}} Terms The parameters of a lease.
  */
 
 /** @param {string | undefined} session */
@@ -30,13 +30,13 @@ function checkOpening(cell, answer) {
 }
 
 /**
- * A renewal goes on after a refusal: another node, or a renewed certificate, may do better.
+ * Fails for any rejection except leaseNotFound, since a retry elsewhere may succeed.
  * @param {Answer} answer
  */
 const checkRenewal = ({ error }) => (hasCode(error, "leaseNotFound") ? undefined : error);
 
 /**
- * Tries only briefly. The lease is empty, and would expire by itself.
+ * Closes an unused session, best effort: it holds no lock, and expires anyway.
  * @param {Cell} cell
  * @param {string | undefined} session
  * @param {number} ttlMs
@@ -54,12 +54,12 @@ class Lease {
    * @param {Cell} cell
    * @param {Terms} terms
    * @param {Scope} signal
-   * @param {(lease: Lease) => void} [adopt] only for a lease for one hold. If the caller gives up,
-   *   it gets the lease that was opened nevertheless, whose cell is not confirmed yet.
+   * @param {(lease: Lease) => void} [adopt] set for a lease that serves one grant at a time. It
+   *   receives a lease that opens after the caller gave up, before its cell has been confirmed.
    */
   static async open(cell, terms, signal, adopt) {
     const { ttlMs } = terms;
-    // The cell checks the rest. The TTL paces the tries, so it must be sane before the first.
+    // The attempt timeout derives from the TTL, so check that here. The cell checks the rest.
     if (!Number.isInteger(ttlMs) || ttlMs < 500 || ttlMs > 86400000) {
       throw invalid(`ttlMs is ${ttlMs}, and must be a whole number from 500 to 86400000`);
     }
@@ -94,7 +94,7 @@ class Lease {
    * @param {Cell} cell
    * @param {Terms} terms
    * @param {Answer} opened
-   * @param {boolean} forOneHold then the lease ends when one of its locks is taken away
+   * @param {boolean} forOneHold if true, the lease ends when one of its locks is force-released
    */
   constructor(cell, terms, opened, forOneHold) {
     this.cell = cell;
@@ -102,24 +102,24 @@ class Lease {
     this.id = opened.session;
     this.beat = beatMs(terms.ttlMs);
     this.path = `/v1/sessions/${opened.session}`;
-    /** @type {Set<string>} of the holds that the program was given */
+    /** @type {Set<string>} the tokens that were returned to the application */
     this.tokens = new Set();
     /** Aborts when the lease ends. */
     this.signal = new Scope();
-    /** True if it has ended because no renewal was answered. */
+    /** True if the lease ended because no renewal succeeded before its deadline. */
     this.timedOut = false;
     this._forOneHold = forOneHold;
-    /** When the try was sent that last extended the lease. */
+    /** The send time of the request that last extended the lease. */
     this.sent = -Infinity;
     this.deadline = -Infinity;
     this.renewAt = -Infinity;
-    /** The end of its grant's maximum hold. */
+    /** When the grant's maximum hold time ends. */
     this.endsAt = Infinity;
-    /** How many tries the renewer has sent since the last extension. */
+    /** The number of renewal attempts since the lease was last extended. */
     this.misses = 0;
-    /** @type {import("./renewer.js").Renewal | undefined} the latest of them */
+    /** @type {import("./renewer.js").Renewal | undefined} the latest such attempt */
     this.renewal = undefined;
-    /** @type {Error | undefined} of the last of them that has failed */
+    /** @type {Error | undefined} the last renewal error since the lease was extended */
     this.failure = undefined;
     this._extend(opened);
   }
@@ -149,7 +149,7 @@ class Lease {
   }
 
   /**
-   * Stops the renewals for good. It sends nothing.
+   * Marks the lease as ended, which stops its renewals permanently. It sends no request.
    * @param {Error} reason
    */
   end(reason) {
@@ -157,11 +157,11 @@ class Lease {
   }
 
   /**
-   * Sends a request, which also renews the lease. "queued" is an answer, not an error.
+   * Sends a request, which also renews the lease. "queued" doesn't count as an error.
    * @param {"acquire" | "release" | "renew"} kind
    * @param {{waitMs?: number, [field: string]: unknown}} body
    * @param {Scope} [signal]
-   * @param {boolean} [isPoll] it repeats an acquire that is queued
+   * @param {boolean} [isPoll] true for the poll of a queued acquire
    */
   async post(kind, body, signal, isPoll) {
     const known = [...this.tokens];
@@ -180,10 +180,10 @@ class Lease {
 
   /**
    * @param {Answer} answer
-   * @param {string[]} known the tokens from before its request; it can't know of a later grant
+   * @param {string[]} known the tokens held when the request was sent; later ones may be missing
    */
   onAnswer(answer, known) {
-    if (!this.isAlive()) return; // a late answer revives nothing
+    if (!this.isAlive()) return; // a late response must not revive an ended lease
     if (hasCode(answer.error, "leaseNotFound")) return this.end(lost(answer.error));
     this._extend(answer);
     this._dropMissing(known, answer);
@@ -195,7 +195,7 @@ class Lease {
     const { ttlMs } = this.terms;
     [this.sent, this.misses, this.renewal, this.failure] = [sent, 0, undefined, undefined];
     this.deadline = sent + validForMs;
-    // G11: with a long TTL, a later renewal would need the cell's disks.
+    // G11: renew a long TTL early, so that the renewal needs no disk write.
     this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));
     this.cell.wakeRenewerBy(this.renewAt);
   }
@@ -205,7 +205,7 @@ class Lease {
    * @param {Answer} answer
    */
   _dropMissing(known, { holds, holdCount = 0 }) {
-    if (holdCount > holds.length) return; // the list is cut
+    if (holdCount > holds.length) return; // the list of holds is truncated
     const listed = new Set(holds.map((hold) => hold.token));
     for (const token of known) {
       if (!listed.has(token) && this.tokens.delete(token) && this._forOneHold) {

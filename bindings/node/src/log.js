@@ -1,4 +1,4 @@
-// The client's warnings. One outage may cost thousands of locks, so their rate is limited.
+// The client's warnings. They are rate-limited, because one outage may lose thousands of locks.
 "use strict";
 
 const { now } = require("./clock.js");
@@ -26,12 +26,12 @@ class Log {
     try {
       await ("warn" in logger ? logger.warn(line) : logger(line));
     } catch {
-      // A broken logger must not cost a lock.
+      // A logger that throws must not cause the loss of a lock.
     }
   }
 
   /**
-   * For a mistake that a program may repeat with every call.
+   * Warns only once about a mistake that the application may repeat with every call.
    * @param {string} mistake
    * @param {string} text
    */

@@ -1,4 +1,4 @@
-// Reads the arguments of connect() and of the client's methods, as plain JavaScript may spell them.
+// Validates the arguments of connect() and of the client's methods, which may be untyped.
 "use strict";
 
 const { invalid } = require("./errors.js");
@@ -13,7 +13,7 @@ const LOCK_KEYS = [...NUMBER_KEYS, "names", "shared", "reason", "signal"];
 const PASTED_CELL = /(?<![^,\s])cell[=\s]+([0-9a-f]{16})(?![^,\s])/gi;
 
 /**
- * Takes the keys in any letter case. The exact spelling wins.
+ * Matches option keys case-insensitively. An exact match takes precedence.
  * @param {Record<string, any>} given
  * @param {string[]} keys
  */
@@ -29,7 +29,7 @@ function readKeys(given, keys) {
 }
 
 /**
- * A number from the environment is text. Any other value stays, for its check to refuse.
+ * Converts a numeric string, as from the environment. Other values are left for validation.
  * @param {any} value
  */
 const numberIn = (value) =>
@@ -48,7 +48,7 @@ function readConfig(given) {
   const list = String(endpoints || "") || String(endpoint || "") || env.HOLDFAST_ENDPOINTS || "";
   const words = String(list).replace(PASTED_CELL, "cell:$1").split(/[,\s]+/).filter(Boolean);
   const items = words.filter((word) =>
-    /^cell:(?!0*\d{1,5}(\/|$))/.test(word) || /^cell=/i.test(word)); // else it is a host
+    /^cell:(?!0*\d{1,5}(\/|$))/.test(word) || /^cell=/i.test(word)); // cell:PORT is a host
   const [named = ""] = /(?<=^cell:)[0-9a-f]{16}$/.exec(String(items[0]).toLowerCase()) || [];
   const wrong = items.find((item) => !named || item.toLowerCase() !== `cell:${named}`);
   if (wrong) {
@@ -92,7 +92,7 @@ function readLockOptions(name, options, defaultTimeoutMs) {
 }
 
 /**
- * A lone surrogate has no encoding in UTF-8.
+ * Returns true for a string without lone surrogates, which UTF-8 can't encode.
  * @param {unknown} value
  */
 const isText = (value) => typeof value === "string" && !/\p{Cs}/u.test(value);
@@ -148,8 +148,8 @@ function mistakeIn(method, options) {
 }
 
 /**
- * Other libraries take a TTL, a signal or a callback where this one takes an object. This warns of
- * those, and gives the options to use.
+ * Warns about a number, signal or callback in place of the options object, which other lock
+ * libraries accept there. Returns the options to use.
  * @template {object} T
  * @param {Log} log
  * @param {string} method
@@ -162,7 +162,7 @@ function checkOptions(log, method, options) {
     log.warnOnce(`${method} ${what}`,
       `${method}() ignores ${what} in place of its options: write ${advice}`);
   }
-  return options instanceof AbortSignal ? {} : options; // its `reason` would pass for the option
+  return options instanceof AbortSignal ? {} : options; // its `reason` is not the lock option
 }
 
 module.exports = {

@@ -1,12 +1,12 @@
-// How the cell names this process to those who wait for its locks.
+// Describes this process, as the owner that other clients see for its locks.
 "use strict";
 
 const { hostname, userInfo } = require("node:os");
 const { basename } = require("node:path");
 
-const MAX_CHARACTERS = 64; // the cell takes 256 bytes
+const MAX_CHARACTERS = 64; // the cell's limit is 256 bytes
 
-/** @type {string | undefined} kept, since the look-up may block on a directory server */
+/** @type {string | undefined} cached, since the lookup may block on a directory server */
 let user;
 
 /** @param {string} text */
@@ -17,7 +17,7 @@ function userName() {
   try {
     return userInfo().username;
   } catch {
-    return process.getuid ? String(process.getuid()) : ""; // a container may have no such entry
+    return process.getuid ? String(process.getuid()) : ""; // a container may have no passwd entry
   }
 }
 

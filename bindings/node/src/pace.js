@@ -1,37 +1,37 @@
-// How soon one try follows another.
+// Timeouts and backoff for the attempts of a request.
 "use strict";
 
 const { now } = require("./clock.js");
 
-/** An acquire's first request waits only so long, so a silent node doesn't delay a free lock. */
+/** The wait of an acquire's first request. It is short, so a hung node is detected quickly. */
 const SHORT_WAIT_MS = 100;
 const FIRST_PAUSE_MS = 10;
 const MAX_RETRIES = 32;
 const RETRY_EVERY_MS = 100;
 
 /**
- * After one beat without an answer, a try is overdue.
+ * Returns how long an attempt may go without a response before it is overdue.
  * @param {number} ttlMs
  */
 const beatMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
 
 /**
- * The beat of a race's first attempt. At the pace of a short TTL, every commit of a distant cell
- * would be overdue, which drops the leader hint. Without a hint, as behind a load balancer, the
- * attempt may have reached a frozen follower, so the retry must not be delayed.
+ * Returns the timeout of a request's first attempt. With a leader hint it is at least 500 ms, or a
+ * short TTL would make every commit of a distant cell overdue, and drop the hint. Without a hint,
+ * the attempt may have reached a hung follower, so the retry must not be delayed.
  * @param {number} ttlMs
  * @param {boolean} hasHint
  */
 const firstBeatMs = (ttlMs, hasHint) => (hasHint ? Math.max(beatMs(ttlMs), 500) : beatMs(ttlMs));
 
 /**
- * At a fixed beat, a round-robin balancer may give every try to the same silent node.
+ * Randomizes a delay, so that round-robin balancing can't always pick the same hung node.
  * @param {number} ms
  */
 const jitter = (ms) => ms * (1 + Math.random()) / 2;
 
 /**
- * The pause after a try that has failed.
+ * Returns the exponential backoff between a failed attempt and the next one.
  * @param {number} earlierTries
  * @param {number} beat
  */
@@ -39,8 +39,8 @@ const pauseMs = (earlierTries, beat) =>
   jitter(Math.min(FIRST_PAUSE_MS * 2 ** earlierTries, beat));
 
 /**
- * A retry may need a handshake, and thousands of those would delay the renewals. Each timely
- * answer pays for one retry, so the budget hardly slows a client of which only some tries hang.
+ * A token bucket that limits retries, whose handshakes would delay the renewals. Each timely
+ * response earns one retry, so the budget hardly slows a client if only some attempts hang.
  */
 class RetryBudget {
   constructor() {

@@ -1,4 +1,4 @@
-// The sessions of a client, from their opening to their deletion.
+// A client's session pool, which opens, reuses and closes its sessions.
 "use strict";
 
 const { abortable, scoped } = require("./abort.js");
@@ -7,33 +7,33 @@ const { Changes } = require("./changes.js");
 const { closed, hasCode, lost } = require("./errors.js");
 const { Lease } = require("./lease.js");
 
-// An idle session is kept for its TTL, and at most for so long.
+// An idle session stays in the pool for its TTL, but no longer than this.
 const LONGEST_IDLE_MS = 30000;
-// The same for one whose caller has given up. Without it, a deadline that leaves no time for an
-// opening would make every later call time out too.
+// How long the session of a cancelled acquire stays in the pool. If it were closed, calls whose
+// deadline is too short to open a session would all time out.
 const LONGEST_SPARE_MS = 5000;
-// Meanwhile the session's renewals may keep a grant that nobody saw.
+// Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 const WITHDRAW_WITHIN_MS = 5000;
 
 class Pool {
   /** @param {import("./cell.js").Cell} cell */
   constructor(cell) {
     this._cell = cell;
-    /** @type {Map<Changes, object | undefined>} idle or not, each with its first TLS context */
+    /** @type {Map<Changes, object | undefined>} all sessions, with their original TLS contexts */
     this._open = new Map();
     /** @type {Map<Changes, ReturnType<typeof setTimeout>>} */
     this._idle = new Map();
-    /** @type {Changes[]} the idle ones. The last is taken first, so that those of a burst end. */
+    /** @type {Changes[]} idle sessions. The newest is reused, so that surplus ones time out. */
     this._byAge = [];
     /** @type {Set<Promise<unknown>>} */
     this._deletions = new Set();
-    /** @type {Promise<unknown> | undefined} the latest one */
+    /** @type {Promise<unknown> | undefined} the latest withdrawal of a cancelled acquire */
     this._withdrawal = undefined;
     this._isClosed = false;
   }
 
   /**
-   * Tries again after a withdrawal, whose session may be what has exhausted the lease quota.
+   * Retries a quota error once, after the latest withdrawal has freed its session.
    * @param {import("./lease.js").Terms} terms
    * @param {import("./abort.js").Scope} signal
    */
@@ -61,7 +61,7 @@ class Pool {
       clearTimeout(this._idle.get(session));
       this._idle.delete(session);
       if (this._open.get(session) === files) return session;
-      this.discard(session); // a ban of the replaced certificate would end it
+      this.discard(session); // banning the old certificate would revoke it
     }
     const adopt = (/** @type {Lease} */ lease) => this._adopt(lease, files);
     const session = new Changes(await Lease.open(this._cell, terms, signal, adopt));
@@ -70,7 +70,7 @@ class Pool {
   }
 
   /**
-   * Takes a session that surely holds nothing and waits for nothing.
+   * Returns a session to the pool. It must hold no lock and have no queued acquire.
    * @param {Changes} session
    */
   keepIdle(session, longestMs = LONGEST_IDLE_MS) {
@@ -83,8 +83,8 @@ class Pool {
   }
 
   /**
-   * Keeps the session of an abandoned acquire once that is withdrawn. The cancel has a higher seq,
-   * so the cell rejects any copy of the acquire that arrives later.
+   * Withdraws a cancelled acquire, and then returns its session to the pool. The cancel request has
+   * a higher seq, so the cell rejects any copy of the acquire that arrives later.
    * @param {Changes} session
    */
   recycle(session) {
@@ -99,7 +99,7 @@ class Pool {
   }
 
   /**
-   * Ends a session. The promise says when the cell knows, and never rejects.
+   * Closes a session. The promise resolves when the deletion has finished, and never rejects.
    * @param {Changes} session
    * @returns {Promise<unknown>} an error, or undefined
    */
@@ -111,10 +111,10 @@ class Pool {
     lease.end(lost(closed()));
     /** @type {Promise<unknown>} */
     const deletion = this._cell.inBackground(() => scoped([this._cell.signal], async (signal) => {
-      // A grant that nobody saw must not stay for the minimum hold.
+      // A grant that the caller never received must not stay held for the minimum hold time.
       if (lease.terms.minHoldMs > 0 && lease.tokens.size === 0) await session.withdraw(signal);
       await session.delete(signal);
-    }, this._cell.within(lease.terms.ttlMs)) // then it has expired
+    }, this._cell.within(lease.terms.ttlMs)) // by then the lease has expired
       .catch((error) => error).finally(() => this._deletions.delete(deletion)));
     this._deletions.add(deletion);
     return deletion;
@@ -130,7 +130,7 @@ class Pool {
   }
 
   /**
-   * Keeps the lease of an abandoned opening once its cell is confirmed.
+   * Pools a lease that opened after its caller gave up, once its cell is confirmed.
    * @param {Lease} lease
    * @param {object | undefined} files
    */

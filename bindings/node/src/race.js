@@ -1,4 +1,4 @@
-// The overlapping tries of one request. The first answer counts.
+// Sends overlapping attempts of one request. The first usable response wins.
 "use strict";
 
 const { setImmediate } = require("node:timers");
@@ -11,7 +11,7 @@ const { SHORT_WAIT_MS, beatMs, firstBeatMs, jitter, pauseMs } = require("./pace.
 const { ANONYMOUS_REFUSALS } = require("./router.js");
 const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
-// A caller that leaves sooner than this says nothing about the node.
+// An attempt that its caller cancels sooner than this doesn't count as overdue.
 const SHORTEST_PATIENCE_MS = 20;
 const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
 
@@ -28,14 +28,14 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  * @property {{session?: string, kind: string}} [change] only for the first request of an acquire
  *   or a release, whose first attempt follows the leader hint, and may be batched
  * @property {boolean} [takesAnyCell] the responding node's cell isn't checked
- * @property {boolean} [isElectionRead] no session ties it to a cell, so its answer gets the field
- *   `cell`. Cancelling it closes its connections.
- * @property {boolean} [failsOnTls] it fails at once if TLS is refused everywhere
- * @property {(answer: Answer) => Error | undefined} [check] an answer that fails it counts as none
- * @property {(answer: Answer) => void} [unused] only for a request that opens a session. It gets
- *   the answers that don't count.
- * @property {(answer: Answer) => void} [late] if the caller has given up, it gets the first
- *   successful answer instead
+ * @property {boolean} [isElectionRead] it has no session, so its response's cell ID is checked, and
+ *   stored in `cell`. Cancelling it closes its connections.
+ * @property {boolean} [failsOnTls] fail at once if TLS is rejected and no address responds
+ * @property {(answer: Answer) => Error | undefined} [check] an error from it fails the attempt
+ * @property {(answer: Answer) => void} [unused] receives the discarded responses. It is set only
+ *   for a request that opens a session.
+ * @property {(answer: Answer) => void} [late] receives the first successful response after the
+ *   caller has given up
  */
 
 /** @param {Request} request */
@@ -73,7 +73,7 @@ class Race {
   run(signal) {
     onAbort(signal, () => {
       if (this._isOver) return;
-      // Else callers with short deadlines would all begin at the same silent node.
+      // Report an unresponsive node, or all calls with short deadlines would start there.
       const { sent = Infinity, isHinted = false } = this._latest || {};
       const isLate = now() > sent + this._waitMs + SHORTEST_PATIENCE_MS;
       if (isHinted || (isLate && this._router.answeredAt <= sent)) this._reportOverdue();
@@ -92,7 +92,7 @@ class Race {
   /**
    * Waits for an attempt's response, and schedules the next attempt in case that is late.
    * @param {Try} attempt
-   * @param {Promise<import("./connections.js").Response | null>} response null for a refused batch
+   * @param {Promise<import("./connections.js").Response | null>} response null for a rejected batch
    */
   follow(attempt, response) {
     this._beginAfter(this._waitMs + this._patienceMs(attempt));
@@ -106,7 +106,7 @@ class Race {
     this._reportOverdue();
     const [router, previous, { change, body }] = [this._router, this._previous(), this._request];
     router.batcher.forget(this);
-    // One failed batch would exhaust the retry budget, although its changes have dialled nothing.
+    // The first retry after a batch is free, or one lost batch would exhaust the retry budget.
     const isRetry = !!previous && !previous.isBatch;
     if (!router.admits(isRetry)) return this._beginAfter(jitter(this._beatMs));
     this._unlessOver(() => {
@@ -116,7 +116,7 @@ class Race {
     });
   }
 
-  /** @param {() => void} step may throw, as for a body that JSON can't write */
+  /** @param {() => void} step may throw, for example if the body can't be serialized */
   _unlessOver(step) {
     try {
       if (!this._isOver) step();
@@ -126,14 +126,14 @@ class Race {
     }
   }
 
-  /** Gives the attempt that the next one retries. A hinted attempt is extra, and doesn't count. */
+  /** Returns the attempt that the next one retries. A hinted attempt doesn't count as one. */
   _previous() {
     return this._latest && !this._latest.isHinted ? this._latest : undefined;
   }
 
   _send() {
     const [router, previous] = [this._router, this._previous()];
-    // A quick answer pays for the next waiter's retry.
+    // A retry asks for a short wait, so that its response soon refills the retry budget.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
     const { change, unused: opensSession } = this._request;
     const attempt = (change || opensSession) && !this._latest ? router.sendFirst(this._message())
@@ -142,7 +142,7 @@ class Race {
     this.follow(attempt, attempt.response);
   }
 
-  /** @param {Try} attempt the one that follows `_latest` */
+  /** @param {Try} attempt the new attempt, which is not yet `_latest` */
   _patienceMs({ isHinted }) {
     const firstMs = firstBeatMs(this._request.ttlMs, !!this._router.hint.target());
     if (isHinted) return Math.min(firstMs, this._router.hint.patienceMs);
@@ -161,7 +161,7 @@ class Race {
     clearTimeout(this._timer);
     this._timer = setTimeout(() => {
       this._timer = undefined;
-      setImmediate(() => this._begin()); // the event loop first reads the answers that have come
+      setImmediate(() => this._begin()); // let the event loop read pending responses first
     }, ms);
   }
 
@@ -189,8 +189,9 @@ class Race {
   }
 
   /**
-   * Stands in for the header that a node of 0.5.0 doesn't send. It is only best effort: behind a
-   * balancer, another node may respond. Gives "" if no status arrives in time.
+   * Asks the address for its cell ID after a response without Holdfast-Cell, as from a node of
+   * 0.5.0. This is best effort: behind a load balancer, another node may respond. Returns "" if no
+   * status arrives in time.
    * @param {import("./endpoint.js").Target} target
    */
   async _askForCell(target) {
@@ -203,7 +204,7 @@ class Race {
     }, WITHIN_MS);
     timer.unref();
     const response = await attempt.response.catch((error) => {
-      // A shortage of descriptors must not skip the check.
+      // A lack of descriptors must not skip the cell check.
       if (lacksDescriptors(error) || (error instanceof HungUp && !isLate)) throw error;
     }).finally(() => {
       clearTimeout(timer);
@@ -261,7 +262,7 @@ class Race {
   }
 
   /**
-   * Starts over as if the batch had not been sent, unless a retry is already on its way.
+   * Starts over as if the rejected batch had not been sent, unless a retry has already begun.
    * @param {Try} attempt
    */
   _onRefusedBatch(attempt) {
@@ -283,12 +284,12 @@ class Race {
     }
   }
 
-  /** A refusal may be a stranger's, so each address and a balancer get some chances first. */
+  /** With cell:ID, a rejection may come from another cell, so allow a few more attempts. */
   _takeChance() {
     return this._router.named && ++this._doubted <= this._router.targets().length + 3;
   }
 
-  /** Gives a TLS error if no target can be reached, since waiting won't mend that. */
+  /** Returns a TLS error if one occurred and no address has responded at all. */
   _refusedEverywhere() {
     const all = this._router.targets().map((target) => this._failures.get(target));
     if (all.some((error) => !error || error instanceof BadAnswer)) return undefined;

@@ -1,8 +1,8 @@
-// Renews all leases of a client, with one timer and a few connections of its own.
+// Renews all leases of a client, with one timer and a few dedicated connections.
 //
-// A renewal is one try for some leases. It is current for one beat. After that it is overdue: it
-// goes on, but its leases are due again. Only current renewals are limited in number, because
-// behind a balancer the tries that hang at a silent node would fill any limit.
+// A renewal is one attempt for one or more leases. It is "current" until its timeout. After that it
+// is overdue: it continues, but its leases are due again. Only current renewals are limited in
+// number, because behind a load balancer the attempts at one hung node would exhaust any limit.
 "use strict";
 
 const { setTimeout: setTimeoutOfLoading } = require("node:timers");
@@ -13,14 +13,14 @@ const { hasCode } = require("./errors.js");
 const { jitter, pauseMs } = require("./pace.js");
 
 const MAX_BATCH = 1000;
-const MAX_BEAT_RATIO = 4; // within a batch: a large one may take longer than a short lease's beat
-// So many renewals may be current. While nothing is answered, more would only add handshakes.
+const MAX_BEAT_RATIO = 4; // a large batch may be too slow for a much shorter TTL
+// Limits on current renewals. While the cell is unresponsive, more would only add handshakes.
 const WIDTH = { batches: 4, singles: 64 };
 const SILENT_WIDTH = { batches: 1, singles: 4 };
-// Timers stand still while the machine sleeps, so the renewer looks at the clock this often.
+// Timers stop while the machine is suspended, so check the clock at least this often.
 const LONGEST_SLEEP_MS = 250;
-const SHORTEST_SLEEP_MS = 5; // each tick reads all leases
-// After a stall of this process, timers fire before the answers that came meanwhile are read.
+const SHORTEST_SLEEP_MS = 5; // each tick scans all leases
+// After this process was paused, timers fire before pending responses have been read.
 const STALL_MS = 50;
 const CATCH_UP_MS = 20;
 const PROBE_EVERY_MS = 10000;
@@ -28,7 +28,7 @@ const MAX_STRIKES = 3;
 const HURRY_IN_LAST_BEATS = 4;
 const WARN_AFTER_BEATS = 2;
 const YIELD_DESCRIPTOR_AFTER_BEATS = 4;
-const RIGHT_OF_WAY_BEATS = 10; // or until a renewal is answered
+const RIGHT_OF_WAY_BEATS = 10; // or until a renewal succeeds
 
 /**
  * @typedef {import("./endpoint.js").Target} Target
@@ -37,17 +37,18 @@ const RIGHT_OF_WAY_BEATS = 10; // or until a renewal is answered
  * @typedef {object} Renewal
  * @property {import("./connections.js").Try} attempt
  * @property {Lease[]} leases
- * @property {string[][]} tokens of each lease, when the try was sent
+ * @property {string[][]} tokens each lease's tokens when the attempt was sent
  * @property {boolean} isBatch
- * @property {boolean} isProbe it is never current, and only finds out what a target takes
- * @property {boolean} [isAnswered] then its pause delays only its own leases
+ * @property {boolean} isProbe an extra attempt that connects or tests for batch support; never
+ *   current
+ * @property {boolean} [isAnswered] if true, its backoff delays only its own leases
  * @property {number} beat
- * @property {number} misses earlier tries for its first lease
- * @property {number} until when it is overdue, or the pause after its failure ends
+ * @property {number} misses the number of earlier attempts for its first lease
+ * @property {number} until when it becomes overdue, or the backoff after its failure ends
  */
 
 /**
- * Each try moves a lease back, so that slow or refused leases don't keep the others waiting.
+ * Each attempt lowers a lease's priority, so that failing leases don't delay the others.
  * @param {Lease} lease
  */
 const placeOf = ({ deadline, misses, beat }) => deadline + misses * beat;
@@ -77,13 +78,13 @@ class Renewer {
     this._leases = new Set();
     /** @type {Lease[]} the most urgent is last */
     this._due = [];
-    /** @type {Lease[]} they fill a batch up, and so fall into step with its leases */
+    /** @type {Lease[]} added to batches, so that leases come to be renewed together */
     this._nearlyDue = [];
     /** @type {Set<Renewal>} */
     this._current = new Set();
     /** @type {Set<Renewal>} */
     this._underWay = new Set();
-    /** @type {Target | undefined} gave the last answer, so a connection to it is open */
+    /** @type {Target | undefined} the address that responded last, so it has an open connection */
     this._home = undefined;
     this._answeredAt = -Infinity;
     this._isSilent = false;
@@ -101,7 +102,7 @@ class Renewer {
   add(lease) {
     if (this._isClosed) return;
     this._leases.add(lease);
-    // Later, the program may have no descriptor left for a connection.
+    // Open the renewer's connection now, while a file descriptor is still available.
     if (this._connections.isEmpty()) {
       this._send(this._router.choose(), [lease], { isBatch: true, isProbe: true });
     }
@@ -115,7 +116,7 @@ class Renewer {
     if (at + ms >= this._wakeAt && this._setTimeout === setTimeout) return;
     [this._wakeAt, this._setTimeout] = [at + ms, setTimeout];
     const wake = this._wake = () => { if (this._wake === wake && !this._isClosed) this._tick(); };
-    // Either may be a test's fake, which never fires.
+    // Set both timers, because either setTimeout may be a test's fake that never fires.
     for (const set of new Set([setTimeout, setTimeoutOfLoading])) set(wake, ms).unref();
   }
 
@@ -136,7 +137,7 @@ class Renewer {
   }
 
   /**
-   * Gives the time of the next review.
+   * Handles overdue renewals, cancels unneeded ones, and returns when to check again.
    * @param {number} at
    */
   _reviewRenewals(at) {
@@ -156,7 +157,7 @@ class Renewer {
   }
 
   /**
-   * Gives the time of the next review.
+   * Rebuilds the queues of due and nearly due leases, and returns when to check again.
    * @param {number} at
    */
   _reviewLeases(at) {
@@ -190,7 +191,7 @@ class Renewer {
       const target =
         this._home && this._home !== avoided ? this._home : this._router.choose(avoided);
       const width = this._isSilent ? SILENT_WIDTH : WIDTH;
-      // A short lease can't wait for the beat of a long one.
+      // Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
       const young = [...this._current]
         .filter(({ attempt, isAnswered }) => !isAnswered && at < attempt.sent + first.beat);
       if (young.length >= (target.takesBatches ? width.batches : width.singles)) return;
@@ -229,7 +230,7 @@ class Renewer {
       : { method: "POST", path: `${path}/renew`, body: {} });
     attempt.unref();
     const beat = Math.min(...leases.map((lease) => lease.beat));
-    // Behind a round robin any try may hang, and a failover may have used up half of them.
+    // Near the deadline, retry twice as fast: behind a load balancer, any attempt may hang.
     const isUrgent = deadline - attempt.sent < HURRY_IN_LAST_BEATS * beat;
     const until = attempt.sent + (misses > 0 ? jitter(isUrgent ? beat / 2 : beat) : beat);
     const tokens = leases.map((lease) => [...lease.tokens]);
@@ -245,7 +246,7 @@ class Renewer {
   }
 
   /**
-   * Throws if the response settles none of the leases.
+   * Applies each lease's result. Throws if no lease was either renewed or reported lost.
    * @param {Renewal} renewal
    * @param {import("./connections.js").Response} response
    */
@@ -260,7 +261,7 @@ class Renewer {
       return this._useSingles(target);
     }
     if (isBatch) [target.takesBatches, target.strikes] = [true, 0];
-    // After any other refusal, another node or a renewed certificate may do better.
+    // Only leaseNotFound is final. After another rejection, a retry elsewhere may succeed.
     const refused = results.filter((result, i) => {
       const settles = !result.error || hasCode(result.error, "leaseNotFound");
       if (settles) leases[i].onAnswer(result, tokens[i]);
@@ -297,7 +298,7 @@ class Renewer {
         if (now() >= old.sent + YIELD_DESCRIPTOR_AFTER_BEATS * beat) old.hangUp();
       }
     }
-    // A proxy may treat a path that it doesn't know like an outage. A single tells them apart.
+    // A proxy's rejection of batches may look like an outage. A single renewal shows which.
     if (isBatch && (error.code === "ECONNRESET" || error instanceof BadStatus)) {
       this._send(attempt.target, [leases[0]], { isBatch: false, isProbe: true });
     }
@@ -310,7 +311,7 @@ class Renewer {
   }
 
   /**
-   * The renewal stays current for the pause, so failures can't follow each other without a limit.
+   * Backs off after a failure. The renewal stays current meanwhile, which limits retries.
    * @param {Renewal} renewal
    */
   _pause(renewal) {

@@ -1,4 +1,4 @@
-// Chooses the address of each try, and learns from the outcome of all tries.
+// Chooses the address of each attempt, based on the outcomes of earlier attempts.
 "use strict";
 
 const { OtherCell } = require("./answer.js");
@@ -9,11 +9,11 @@ const { LeaderHint } = require("./hint.js");
 const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
-// Polls yield to starved requests, except for the first POLL_WINDOW_MS of each POLL_CYCLE_MS.
+// While another request lacks a descriptor, polls run only in one window per cycle.
 const POLL_CYCLE_MS = 6000;
-const POLL_WINDOW_MS = 1000; // a postponed poll asks again within this time
+const POLL_WINDOW_MS = 1000; // a postponed poll retries within this time
 const MAX_ORPHANS = 64;
-// A node of another cell may reject a request with these, without naming its cell.
+// A node of another cell may reject a request with these codes, without sending its cell ID.
 const ANONYMOUS_REFUSALS = ["unknownHost", "unauthenticated"];
 
 /**
@@ -25,7 +25,7 @@ class Router {
   /**
    * @param {import("./endpoint.js").Endpoint[]} endpoints
    * @param {import("./credentials.js").Credentials} credentials
-   * @param {string} named by cell:ID, or empty
+   * @param {string} named the cell ID pinned with cell:ID, or empty
    * @param {import("./answer.js").CheckId} checkId
    */
   constructor(endpoints, credentials, named, checkId) {
@@ -36,9 +36,9 @@ class Router {
     this.hint = new LeaderHint(this);
     /** @type {Batcher} */
     this.batcher = new Batcher(this);
-    /** For all requests but the renewer's. */
+    /** The connection pool for all requests except the renewer's. */
     this.connections = new Connections(credentials, this.hint);
-    /** @type {Error | undefined} of the last try, unless an answer has come since */
+    /** @type {Error | undefined} the last attempt's error, cleared by any response */
     this.lastFailure = undefined;
     this.answeredAt = -Infinity;
     /** @type {Set<object>} unfinished requests, other than polls, that have lacked a descriptor */
@@ -49,7 +49,7 @@ class Router {
     this._isSilent = false;
     this._shortageEndsAt = -Infinity;
     this._givesWayUntil = -Infinity;
-    /** @type {Set<Try>} the oldest first */
+    /** @type {Set<Try>} attempts that continue after their request, oldest first */
     this._orphans = new Set();
   }
 
@@ -64,7 +64,7 @@ class Router {
   }
 
   /**
-   * Gives the preferred target, or the next one if that is `avoided`.
+   * Returns the preferred address, or the next one if the preferred one is `avoided`.
    * @param {Target} [avoided]
    */
   choose(avoided) {
@@ -73,14 +73,14 @@ class Router {
     return all[all[at] === avoided ? (at + 1) % all.length : at];
   }
 
-  /** Gives the target for the first attempt of an opening, an acquire or a release. */
+  /** Returns the target for the first attempt to open a session, acquire or release. */
   chooseFirst() {
     return this.hint.target() || this.choose();
   }
 
   /**
-   * Sends such a first attempt. Unless it goes to the preferred target, its outcome affects only
-   * the hint, and never the routing of renewals.
+   * Sends a first attempt to chooseFirst(). Unless that is the preferred address, the outcome
+   * affects only the hint, and never the routing of renewals.
    * @param {import("./connections.js").Message} message
    */
   sendFirst(message) {
@@ -96,7 +96,7 @@ class Router {
   }
 
   /**
-   * Leaves all descriptors to the renewer for a while. Polls would take each one that comes free.
+   * Pauses all requests except renewals, so that the renewer can get a file descriptor.
    * @param {number} ms
    */
   giveWay(ms) {
@@ -113,9 +113,9 @@ class Router {
   }
 
   /**
-   * True while a request is starved, except in a recurring window. Without that window, continuous
-   * load would keep a waiter from ever learning of its grant. All polls share it, so that starved
-   * requests have the remaining time to themselves, however many waiters there are.
+   * Returns true while another request lacks a file descriptor, except in a recurring window.
+   * Without the window, a waiter might never learn of its grant under continuous load. All polls
+   * share one window, so other requests get the remaining time however many waiters there are.
    */
   postponesPolls() {
     return this.starved.size > 0 && now() % POLL_CYCLE_MS >= POLL_WINDOW_MS;
@@ -127,11 +127,11 @@ class Router {
 
   /**
    * @param {Try} attempt
-   * @param {boolean} hasRenewed a read or a refusal may come from a node that renews nothing
+   * @param {boolean} hasRenewed only a node that has renewed a lease becomes the preferred one
    */
   onAnswer({ target, hasMissed, isHinted }, hasRenewed) {
     this._isSilent = false;
-    if (!hasMissed) this._budget.earn(); // more tries would make slow answers slower
+    if (!hasMissed) this._budget.earn(); // only timely responses earn a retry
     this.lastFailure = undefined;
     if (isHinted) return;
     this.answeredAt = now();
@@ -139,16 +139,16 @@ class Router {
   }
 
   /**
-   * The try goes on, since a slow answer may be the only one.
+   * Records an overdue attempt. It isn't cancelled, since its slow response may be the only one.
    * @param {Try} attempt
    * @param {Connections} connections its pool
    */
   onOverdue(attempt, connections) {
     if (!attempt.isHinted) {
-      // A firewall that has forgotten this connection has forgotten the idle ones too.
+      // A firewall that has dropped this connection has probably dropped the idle ones too.
       if (connections.respondedAt <= attempt.sent) connections.closeIdle();
       if (this.answeredAt <= attempt.sent) this._isSilent = true;
-      // A node that answers other tries is only busy, and the next one would need new connections.
+      // An address that has renewed a lease since is only slow. Switching would cost handshakes.
       if (attempt.target.renewedAt <= attempt.sent) this._moveOn(attempt);
     }
     attempt.hasMissed = true;
@@ -161,7 +161,7 @@ class Router {
   onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
     this.hint.drop(attempt.target);
-    // A balancer may give a new connection to another node.
+    // A load balancer may route a new connection to another node.
     if (this.mayBeStranger(error) || error instanceof OtherCell) connections.closeIdle();
     const saysLess = this.mayBeStranger(this.lastFailure) && !this.mayBeStranger(error);
     if (!saysLess) this.lastFailure = error;
@@ -170,11 +170,11 @@ class Router {
   }
 
   /**
-   * Lets a try outlast its request. That saves its connection, and a spare lease can be closed.
+   * Lets an attempt finish after its request, to keep its connection and any lease that it opens.
    * @param {Try} attempt
    */
   keepOrphan(attempt) {
-    if (!this.connections.tries.has(attempt)) return; // its connection may serve another by now
+    if (!this.connections.tries.has(attempt)) return; // its connection may have been reused
     if (--attempt.users > 0) return;
     attempt.unref();
     this._orphans.add(attempt);
@@ -192,7 +192,7 @@ class Router {
     attempt.hasMissed = true;
   }
 
-  /** A waiter keeps its place in the queue without a connection. */
+  /** Closes idle, overdue and long-poll connections. Waiters keep their places in the queues. */
   _freeDescriptors() {
     this._shortageEndsAt = now() + SHORTAGE_LASTS_MS;
     this.connections.closeIdle();

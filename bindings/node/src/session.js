@@ -1,4 +1,4 @@
-// The lower layer: one lease for any number of locks, whose changes take turns.
+// The layer below Client: one lease for any number of locks, which runs one call at a time.
 "use strict";
 
 const { scoped } = require("./abort.js");
@@ -40,7 +40,7 @@ class Session {
     return this._turn.run(signal, async () => {
       const granted = await this._changes.acquire({ locks: [{ name }] }, until);
       if (granted) return granted[0].token;
-      // If that fails, the lease might go on renewing a hold that nobody knows.
+      // If the withdrawal fails, stop renewing: the lease may hold a grant that no caller has.
       await this._changes.withdraw(signal).catch((error) => this._lease.end(lost(error)));
       signal.throwIfAborted();
       return null;

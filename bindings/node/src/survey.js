@@ -1,14 +1,14 @@
-// Asks every address for its cell, before a client takes its first lock. Two cells would grant the
-// same locks, so a client that sees two uses neither.
+// Asks every address for its cell ID before the client's first lock. Two cells could grant the same
+// lock, so a client that finds two uses neither.
 "use strict";
 
 const { Scope, abortable, onAbort, scoped } = require("./abort.js");
 const { OtherCell, readAnswer } = require("./answer.js");
 
-// For so long a silent endpoint delays the first lock.
+// Upper bounds on how long an unresponsive address delays the client's first lock.
 const WITHIN_MS = 3000;
-const WITH_MEMBERS_MS = 1000; // the cell has a member for each address
-const AFTER_A_MAJORITY_MS = 250; // most addresses show this cell
+const WITH_MEMBERS_MS = 1000; // if the cell has a member for each address
+const AFTER_A_MAJORITY_MS = 250; // once most addresses report this cell
 const STATUS = { method: "GET", path: "/v1/status?stale=true" };
 
 /**
@@ -20,7 +20,7 @@ function twoCells(one, other) {
     "stop the unwanted cell, or make a new client if the cell was replaced");
 }
 
-/** @param {import("./connections.js").Response} response to STATUS, which a gateway may reject */
+/** @param {import("./connections.js").Response} response to STATUS, which a proxy may reject */
 function statusIn(response) {
   try {
     return readAnswer("GET", response);
@@ -30,7 +30,7 @@ function statusIn(response) {
 }
 
 /**
- * Rejects if it finds another cell.
+ * Rejects if an address reports a cell other than `id`.
  * @param {import("./cell.js").Cell} cell
  * @param {string} id
  */

@@ -1,4 +1,4 @@
-// A semaphore for the tasks of this process: first come, first served.
+// A first-come, first-served semaphore for asynchronous tasks.
 "use strict";
 
 const { onAbort } = require("./abort.js");
@@ -46,7 +46,7 @@ class Turns {
    * @template T
    * @param {Scope} signal
    * @param {() => Promise<T>} work
-   * @param {number} [longestMs] after so long, the work goes on without its turn
+   * @param {number} [longestMs] after this time, the permit is released although the work continues
    */
   async run(signal, work, longestMs) {
     await this.take(signal);
