@@ -6,15 +6,15 @@ import java.util.Map;
 import java.util.function.Supplier;
 
 /**
- * An answer of the cell. It was asked for at sentMs. The origin is the ID of the responding node's
- * cell, or empty if that is unknown. A hinted answer comes from the leader hint instead of the
- * preferred target.
+ * A parsed response, to a request that was sent at sentMs. The origin is the ID of the responding
+ * node's cell, or empty if that is unknown. A hinted response came from the leader hint instead of
+ * the preferred address.
  */
 record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
-  /** Part of the protocol: how a node's error message begins for another cell's session. */
+  /** A node's error message for another cell's session starts with this protocol-defined text. */
   private static final String FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
 
-  /** The cell's own refusals. A gateway may send the same statuses with other bodies. */
+  /** The cell's own rejections, by error code and status. A proxy may reuse these statuses. */
   private static final Map<Integer, List<String>> FINAL_CODES = Map.ofEntries(
       Map.entry(400, List.of("invalidArgument")),
       Map.entry(403, List.of("permissionDenied", "unauthenticated")),
@@ -33,11 +33,11 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
 
   record Hold(String lock, String token, List<Integer> permitNumbers) {}
 
-  /** The failure of a try that has reached an HTTP server. */
+  /** The failure of an attempt that received an HTTP response, but not a usable one. */
   static class Unusable extends IOException {
     private static final long serialVersionUID = 1;
 
-    /** The HTTP status. It is 0 if a node has understood the request. */
+    /** The HTTP status, or 0 if a node understood the request, so the route is supported. */
     final int status;
 
     Unusable(String message) {
@@ -67,7 +67,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     return new Answer(fields, sentMs, origin, true);
   }
 
-  /** Throws unless the response comes from the client's own cell, and settles the request. */
+  /** Parses a response, and throws unless it is a final result from the client's own cell. */
   static Answer read(Request request, Transport.Response response, long sentMs) throws Unusable {
     var answer = new Answer(Json.readObject(response.body()), sentMs, response.cell());
     return answer.accept(request, response.status(), response::body);
@@ -101,7 +101,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     throw new Unusable(summaryOf(status, text.get()), isOutage ? 0 : status);
   }
 
-  /** Null if there is none. */
+  /** Returns the response's error, or null. */
   HoldfastException error() {
     if (fields.get("error") instanceof Map<?, ?> error) {
       String code = String.valueOf(error.get("code"));
@@ -114,7 +114,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     return number("validForMs") > 0;
   }
 
-  /** After any other refusal, another node or a renewed certificate may do better. */
+  /** True if the lease was renewed or is gone. After other rejections, a retry may succeed. */
   boolean settlesRenewal() {
     return error() == null ? renews() : error().code.equals("leaseNotFound") && !isOfAnotherCell();
   }
@@ -143,7 +143,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     return fields.get(name) instanceof List<?> list ? list : List.of();
   }
 
-  /** Anything but an object reads as an empty one. */
+  /** Returns the named field as an object, which is empty if the field is not an object. */
   Answer object(String name) {
     return part(fields.get(name));
   }
@@ -179,7 +179,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     }
   }
 
-  /** Without the Holdfast-Cell header, as from a node of 0.5.0, only the message shows this. */
+  /** Detects another cell by its error message, for responses without a Holdfast-Cell header. */
   private boolean isOfAnotherCell() {
     return object("error").text("message").startsWith(FOREIGN_SESSION_PREFIX);
   }

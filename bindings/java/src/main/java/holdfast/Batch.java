@@ -9,15 +9,15 @@ import java.util.Map;
  * if it had been sent alone, so its own Race decides when it is overdue and how it is retried.
  */
 final class Batch {
-  /** The failure of an attempt whose batch was refused. It says nothing about the node's health. */
+  /** The failure of an attempt whose batch was rejected. The node may still be healthy. */
   static final Throwable REFUSED = new IOException("the batch was refused");
 
   private final List<Try> changes;
   private final Runnable onRefusal;
   private final Try carrier;
-  private int wanted; // the changes whose attempts are still under way
+  private int wanted; // how many changes still need the response
 
-  /** The attempts must be under way, and have the same target. */
+  /** The attempts must be unfinished, and have the same target. */
   Batch(List<Try> changes, Runnable onRefusal) {
     this.changes = changes;
     this.onRefusal = onRefusal;

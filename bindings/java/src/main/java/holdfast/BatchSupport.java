@@ -4,7 +4,7 @@ import java.net.ConnectException;
 import java.util.Set;
 import javax.net.ssl.SSLHandshakeException;
 
-/** Whether one address takes POST /v1/renew. An older node doesn't, and a proxy may not pass it. */
+/** Tracks whether an address accepts POST /v1/renew. Older nodes and some proxies don't. */
 final class BatchSupport {
   private static final Set<Integer> TRANSIENT_STATUSES = Set.of(408, 429, 500, 502, 503, 504);
   private static final long PROBE_EVERY_MS = 10_000;
@@ -22,7 +22,7 @@ final class BatchSupport {
             && !TRANSIENT_STATUSES.contains(got.status);
   }
 
-  /** A proxy may treat an unknown route like an outage. A single renewal tells them apart. */
+  /** A proxy's rejection of batches may look like an outage. A single renewal shows which. */
   static boolean mayBeRefusal(Throwable error) {
     if (error instanceof Answer.Unusable got) {
       return got.status != 0;
@@ -51,7 +51,7 @@ final class BatchSupport {
     }
   }
 
-  /** True now and then, because the node may have been upgraded. */
+  /** Returns true when it is time to try a batch again, in case the node has been upgraded. */
   boolean takeProbe() {
     boolean isDue = !takesBatches && Clock.nowMs() >= probeAtMs;
     probeAtMs = isDue ? Clock.nowMs() + PROBE_EVERY_MS : probeAtMs;

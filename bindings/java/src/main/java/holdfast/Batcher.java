@@ -49,7 +49,7 @@ final class Batcher {
     return Clock.nowMs() < pausedUntilMs.getOrDefault(target, Long.MIN_VALUE);
   }
 
-  /** A change that is too large to share a batch ends up in one of its own, and so goes alone. */
+  /** Adds a change to the pending batch. One that is too large to share a batch is sent alone. */
   private void add(Try attempt) {
     int bytes = attempt.request.text().getBytes(StandardCharsets.UTF_8).length;
     if (pending.isEmpty()) {

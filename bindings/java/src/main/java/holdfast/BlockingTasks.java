@@ -12,7 +12,7 @@ final class BlockingTasks implements Executor {
   private static final long RETRY_MS = 100;
 
   private final ThreadPoolExecutor reserve;
-  private boolean isAtLimit; // only the loop uses it
+  private boolean isAtLimit; // accessed only on the loop's thread
 
   BlockingTasks(ThreadPoolExecutor reserve) {
     this.reserve = reserve;
@@ -31,7 +31,7 @@ final class BlockingTasks implements Executor {
     }
   }
 
-  /** The task on the reserve thread may be waiting for one that is queued behind it. */
+  /** Tries to start threads again: the reserve thread's task may be waiting for a queued one. */
   private void retry() {
     isAtLimit = false;
     Runnable task;

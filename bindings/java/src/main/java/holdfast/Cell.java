@@ -4,17 +4,17 @@ import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
-/** Sends requests to the endpoints, and knows which cell they belong to. */
+/** Sends requests to the endpoints, and tracks which cell they belong to. */
 final class Cell {
   static final long OPEN_WITHIN_MS = 30_000;
   static final long CLOSE_WITHIN_MS = 10_000;
-  // So many sessions open or close at once. A larger burst would slow the answers down, and each
-  // slow answer brings further tries.
+  // The most concurrent requests that open or close sessions. A larger burst would slow down the
+  // responses, and each slow response causes retries.
   private static final int MAX_OPENINGS = 64;
-  private static final int MAX_BRIEF_REQUESTS = 128; // 5000 releases must not dial 5000 times
+  private static final int MAX_BRIEF_REQUESTS = 128; // so that a burst reuses connections
 
   static {
-    // Loading a class from a folder needs a free descriptor, and the JVM tries only once.
+    // Preload classes: loading from a directory needs a descriptor, and the JVM tries only once.
     List.of(Answer.class, Batch.class, BatchSupport.class, DistributedLock.class, Grant.class,
         HoldfastException.class, Json.class, Leader.class, LeaderLoop.class, LeaderObserver.class,
         LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class, LockLostException.class,
@@ -28,7 +28,7 @@ final class Cell {
   final Renewer renewer;
   final Log log;
 
-  /** Ends with the client, and with it all requests. */
+  /** Ends when the client closes, which cancels all requests. */
   final Scope scope = new Scope();
 
   private final Turns openings = new Turns(MAX_OPENINGS);
@@ -52,7 +52,7 @@ final class Cell {
     router.connections.close();
   }
 
-  /** A scope after whose time the cell counts as unavailable. */
+  /** Returns a child scope that ends with the code unavailable after this time. */
   Scope within(long ms, Scope parent) {
     return new Scope(parent).endAfter(ms, () -> HoldfastException.unavailable(router.lastFailure));
   }
@@ -62,7 +62,7 @@ final class Cell {
         : briefRequests.run(caller, Pace.beatMs(request.ttlMs), () -> race(request, caller));
   }
 
-  /** For a read that only the client's own cell may answer. The first one establishes that cell. */
+  /** Reads from the client's own cell. The first read binds the client to a cell. */
   CompletableFuture<Answer> askOwn(Request request, Scope caller) {
     request.checkCell = this::checkId;
     request.needsOrigin = true;
@@ -72,21 +72,21 @@ final class Cell {
             : confirm(answer.origin(), caller).thenApply(done -> answer));
   }
 
-  /** For the requests that open and close sessions. */
+  /** Sends a request that opens or closes a session, within the limit of MAX_OPENINGS. */
   CompletableFuture<Answer> askInTurn(Request request, Scope caller) {
     return openings.run(caller, () -> race(request, caller));
   }
 
-  /** Says what is wrong with another cell than the client's own, or gives null. */
+  /** Returns an error message if the ID is not that of the client's own cell, or else null. */
   String checkId(String other) {
     String flaw = router.checkFamily(other);
     return flaw != null || id == null || id.equals(other) ? flaw : Survey.twoCells(id, other);
   }
 
-  /** Makes this the client's cell for life, unless the endpoints show another. */
+  /** Binds the client to this cell permanently, unless the endpoints lead to another too. */
   CompletableFuture<Void> confirm(String found, Scope caller) {
     if (survey == null || survey.isCompletedExceptionally()) {
-      survey = Survey.run(this, found).thenRun(() -> id = found); // it outlasts an impatient caller
+      survey = Survey.run(this, found).thenRun(() -> id = found); // it outlives a cancelled caller
     }
     return caller.bound(survey).thenCompose(done -> checkId(found) == null
         ? CompletableFuture.completedFuture(null)

@@ -16,15 +16,15 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
 /**
- * Takes locks from one cell. All threads may share it. Each hold has a session to itself, so two
- * threads exclude each other as two machines do. Only a {@link DistributedLock} is reentrant.
+ * Acquires locks from one cell. It is thread-safe. Each grant has its own session, so two threads
+ * exclude each other just as two machines do. Only a {@link DistributedLock} is reentrant.
  *
- * <p>An interrupt ends a wait at once. A call fails with the code unavailable if the cell opens no
- * session for 30 s.
+ * <p>An interrupt cancels a wait immediately. A call fails with the code unavailable if it can't
+ * open a session for 30 s.
  */
 public final class Client implements AutoCloseable {
   static final long FOR_EVER_MS = Long.MAX_VALUE / 4;
-  // The cell itself ends a wait at its timeout. A silent cell gets this much longer.
+  // How long past its timeout a call waits for an unresponsive cell, and the least total wait.
   private static final long TIMEOUT_GRACE_MS = 500;
   private static final long SHORTEST_PATIENCE_MS = 2000;
 
@@ -38,18 +38,18 @@ public final class Client implements AutoCloseable {
     pool = new Pool(cell);
   }
 
-  /** Connects as the environment says. */
+  /** Returns a client that is configured by the HOLDFAST_* environment variables. */
   public static Client connect() {
     return connect(Config.fromEnvironment());
   }
 
-  /** Connects to these endpoints, with the environment's TLS files. */
+  /** Returns a client for these endpoints, with the TLS files that the environment names. */
   public static Client connect(List<String> endpoints) {
     return connect(Config.fromEnvironment().withEndpoints(endpoints));
   }
 
   /**
-   * Checks the configuration. It sends nothing: the first lock does.
+   * Validates the configuration and returns a client. It sends no request.
    *
    * @throws IllegalArgumentException if an endpoint or a TLS file can't be used
    */
@@ -62,31 +62,31 @@ public final class Client implements AutoCloseable {
     return lock(name, LockOptions.defaults());
   }
 
-  /** Waits for the lock. */
+  /** Waits for the lock, and acquires it with these options. */
   public Grant lock(String name, LockOptions options)
       throws HoldfastException, InterruptedException {
     return await(name, options, FOR_EVER_MS).orElseThrow();
   }
 
-  /** Gives nothing if the lock is taken. */
+  /** Acquires the lock if it is free. Returns an empty Optional if it is held. */
   public Optional<Grant> tryLock(String name) throws HoldfastException, InterruptedException {
     return tryLock(name, Duration.ZERO);
   }
 
-  /** Gives nothing if the lock is still taken after the timeout. */
+  /** Waits for the lock. Returns an empty Optional if it is still held after the timeout. */
   public Optional<Grant> tryLock(String name, Duration timeout)
       throws HoldfastException, InterruptedException {
     return tryLock(name, timeout, LockOptions.defaults());
   }
 
-  /** Gives nothing if the lock is still taken after the timeout. */
+  /** Waits for the lock. Returns an empty Optional if it is still held after the timeout. */
   public Optional<Grant> tryLock(String name, Duration timeout, LockOptions options)
       throws HoldfastException, InterruptedException {
     return await(name, options, millisOf(timeout));
   }
 
   /**
-   * Waits without a thread. The caller must release the grant, so prefer {@link #withLockAsync}.
+   * Acquires without blocking. The caller must release the grant, so prefer {@link #withLockAsync}.
    *
    * <p>To give up, call {@code cancel} or {@code orTimeout} on <em>this</em> future, as in {@code
    * lockAsync(...).orTimeout(...).thenCompose(work)}. A timeout on a derived future, as in {@code
@@ -155,7 +155,7 @@ public final class Client implements AutoCloseable {
    *     names
    */
   public DistributedLock getLock(String name, LockOptions options) {
-    // A nested call ignores its options, so it could believe that it holds more than it does.
+    // A re-entrant call ignores its options, so it could believe that it holds more than it does.
     if (!options.isOneExclusiveLock()) {
       throw new IllegalArgumentException("getLock locks one name exclusively;"
           + " use reentrantLock for shared, withNames, withCapacity or withPermits");
@@ -176,7 +176,7 @@ public final class Client implements AutoCloseable {
     return new DistributedLock(this, cell.log, name, options, new LocalLocks());
   }
 
-  /** Says who holds the lock, and how many wait. It needs no session, and gives the cell 30 s. */
+  /** Returns the lock's holders and number of waiters. Waits up to 30 s, without a session. */
   public LockInfo describe(String name) throws HoldfastException, InterruptedException {
     Request request = Reads.lock(name);
     return LockInfo.of(read(call -> cell.ask(request, call)));
@@ -229,8 +229,8 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * Returns the current leader of the election, or nothing if there is none. It needs no session,
-   * reads only from the client's own cell, and gives that cell 30 s to respond.
+   * Returns the current leader of the election, or an empty Optional if there is none. It needs no
+   * session, reads only from the client's own cell, and waits up to 30 s for a response.
    */
   public Optional<Leader> leader(String name) throws HoldfastException, InterruptedException {
     Request request = Reads.lock(name);
@@ -242,7 +242,10 @@ public final class Client implements AutoCloseable {
     return new LeaderObserver(cell, scope, Objects.requireNonNull(name, "name"));
   }
 
-  /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
+  /**
+   * Cancels all waits and observers, and releases all locks. It waits up to 10 s for the cell. Any
+   * sessions that are still open then expire.
+   */
   @Override
   public void close() {
     Loop.close(() -> {
@@ -281,13 +284,13 @@ public final class Client implements AutoCloseable {
     }
   }
 
-  /** The future gives null if the lock stays taken. It is completed on `completing`. */
+  /** Starts an acquire. The future completes on `completing`, with null if the lock is held. */
   CompletableFuture<Grant> start(
       String name, LockOptions options, long timeoutMs, Executor completing) {
     var wish = new Session.Wish(options.body(name, timeoutMs > 0), timeoutMs);
     var result = new CompletableFuture<Grant>();
-    // A thread that runs one callback of a future may run all the others. So the main thread must
-    // never have a callback on the future that the user gets.
+    // A thread that runs one callback of a future may run all the others. So the loop's thread must
+    // never have a callback on the future that the application receives.
     var isOver = new CompletableFuture<Void>();
     result.whenComplete((grant, error) -> isOver.complete(null));
     CompletableFuture<Grant> outcome = Loop.start(() -> {
@@ -296,7 +299,7 @@ public final class Client implements AutoCloseable {
       isOver.thenRunAsync(() -> call.end(HoldfastException.closed()), Loop.MAIN);
       return attempt(wish, options, call);
     });
-    // If the threads can't be started, only this one can report it.
+    // If the library's threads can't be started, only the calling thread can report that.
     Executor executor = outcome.isDone() ? Runnable::run : completing;
     outcome.whenComplete((grant, error) -> executor.execute(() -> {
       if (error != null) {
@@ -330,7 +333,7 @@ public final class Client implements AutoCloseable {
           if (wish.wasQueued && Clock.nowMs() >= wish.untilMs && hasCode(error, "unavailable")) {
             return completedFuture(null);
           }
-          // A waiter that lost its session queues again.
+          // If the session was lost during the wait, queue again.
           return hasCode(error, "leaseLost")
               ? Loop.start(() -> attempt(wish, options, call)) : failedFuture(error);
         }));

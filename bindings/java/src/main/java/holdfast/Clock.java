@@ -5,7 +5,7 @@ import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.util.concurrent.atomic.AtomicReference;
 
-/** A monotonic clock that goes on while the machine sleeps, as the cell's leases do. */
+/** A monotonic clock that keeps running while the machine is suspended, as leases do. */
 final class Clock {
   private static final long NOISE_MS = 20;
   private static final long ORIGIN = System.nanoTime();
@@ -21,8 +21,8 @@ final class Clock {
   static long nowMs() {
     while (true) {
       Offsets known = OFFSETS.get();
-      // With a single reading, preemption would look like a jump. Opening the uptime's file takes a
-      // lock in the JDK, so it must remain rare.
+      // Read awakeMs() twice, or preemption would look like a jump of the wall clock. A jump must
+      // remain rare, because opening /proc/uptime takes a lock in the JDK.
       long beforeMs = awakeMs();
       long byWallMs = System.currentTimeMillis() - known.wallMs;
       long afterMs = awakeMs();
@@ -37,8 +37,8 @@ final class Clock {
   }
 
   private static Offsets afterJump(Offsets known, long jumpMs) {
-    // The wall clock has jumped: the machine slept, or somebody set it. The uptime tells which.
-    // Without one, a jump forward counts as sleep.
+    // The uptime shows whether the machine was suspended or the wall clock was set. If the uptime
+    // is unavailable, a forward jump counts as a suspension.
     double measuredMs = uptimeMs() - awakeMs() - BOOT_MS;
     long sleptMs = Double.isNaN(measuredMs) ? known.sleptMs + jumpMs : (long) measuredMs;
     return new Offsets(known.wallMs + jumpMs, Math.max(known.sleptMs, sleptMs));

@@ -6,7 +6,7 @@ import java.util.List;
 import java.util.Objects;
 import javax.net.ssl.SSLContext;
 
-/** Says where the cell is. Each method returns a changed copy. */
+/** Specifies how to reach the cell. It is immutable: each method returns a modified copy. */
 public final class Config {
   final List<String> endpoints;
   final Path caCert;
@@ -29,26 +29,26 @@ public final class Config {
   }
 
   /**
-   * Takes HOST:PORT or URLs, of nodes or of a load balancer. A name with several addresses means
-   * all of them. With a CA or a certificate, HOST:PORT means HTTPS. A string may list several
-   * endpoints, and unix sockets among them are skipped. With cell:ID, no other cell is used.
+   * Sets the endpoints of nodes or a load balancer, as HOST:PORT or URLs. All addresses of a host
+   * name are used. With a CA or a certificate, HOST:PORT means HTTPS. A string may list several
+   * endpoints, and unix sockets among them are skipped. An entry cell:ID pins the cell.
    */
   public Config withEndpoints(List<String> endpoints) {
     return new Config(List.copyOf(endpoints), caCert, cert, key, sslContext);
   }
 
-  /** Takes a PEM file, which is read again when it is renewed. */
+  /** Sets the CA certificate's PEM file, which is reloaded when it changes. */
   public Config withCaCert(Path caCert) {
     return new Config(endpoints, Objects.requireNonNull(caCert), cert, key, sslContext);
   }
 
-  /** Takes PEM files, which are read again when they are renewed. */
+  /** Sets the PEM files of the client's certificate and key, which are reloaded on a change. */
   public Config withCertificate(Path cert, Path key) {
     return new Config(
         endpoints, caCert, Objects.requireNonNull(cert), Objects.requireNonNull(key), sslContext);
   }
 
-  /** Takes a context that is used instead of the PEM files. */
+  /** Sets a TLS context to use instead of the PEM files. */
   public Config withSslContext(SSLContext sslContext) {
     return new Config(endpoints, caCert, cert, key, Objects.requireNonNull(sslContext));
   }

@@ -11,7 +11,7 @@ import java.util.concurrent.Executor;
 import java.util.function.Predicate;
 import javax.net.ssl.SSLContext;
 
-/** A pool of connections to all addresses, and the tries that are under way on it. */
+/** A pool of connections to all addresses, and the attempts that are in flight on them. */
 final class Connections {
   private static final long LONGEST_TRY_MS = 30_000;
   private static final int FEW_TRIES = 8;
@@ -20,7 +20,7 @@ final class Connections {
   private final Workers workers;
   private final Executor loop;
   private final LeaderHint hint;
-  private final Map<String, Transport> transports = new HashMap<>(); // by the name for TLS
+  private final Map<String, Transport> transports = new HashMap<>(); // keyed by Endpoint.tlsName
   private final Set<Try> underWay = new HashSet<>();
   private long respondedAtMs = Long.MIN_VALUE;
   private boolean isClosed;
@@ -31,7 +31,7 @@ final class Connections {
     this.workers = workers;
     this.loop = loop;
     this.hint = hint;
-    transportFor(first); // the first one takes long to build, and would hold up the loop
+    transportFor(first); // building the first one is slow, and would block the loop
   }
 
   Try send(Target target, Request request) {
@@ -53,7 +53,7 @@ final class Connections {
     return attempt;
   }
 
-  /** The idle connections may be as dead as the try's, unless one works or the delay is ours. */
+  /** Drops idle connections, which may be dead too, unless one worked or the delay is local. */
   void dialAnewAfter(Try overdue) {
     if (respondedAtMs <= overdue.sentMs && !workers.isBehind()) {
       // A new transport needs a thread, whereas the old one can open connections without one.
@@ -61,7 +61,7 @@ final class Connections {
     }
   }
 
-  /** True if a try would add a handshake to those that are already late. */
+  /** True if an attempt would need a TLS handshake while the HTTP threads are already behind. */
   boolean wouldAddToBacklog(Target target) {
     Transport transport = transports.get(target.endpoint().tlsName);
     return target.endpoint().usesTls() && underWay.size() >= FEW_TRIES && workers.isBehind()
@@ -85,7 +85,7 @@ final class Connections {
   private void finish(Try attempt, Transport.Response response, Throwable error) {
     underWay.remove(attempt);
     if (error != null) {
-      // The JDK's report of our own cancellation may overtake the scope's reason.
+      // If the client cancelled the attempt, report that instead of the JDK's resulting error.
       attempt.fail(attempt.scope.reason() == Try.HUNG_UP ? Try.HUNG_UP
           : new IOException(attempt.target + ": " + HoldfastException.describe(error), error));
       return;

@@ -18,11 +18,11 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManager;
 import javax.net.ssl.TrustManagerFactory;
 
-/** The TLS context, kept in step with its PEM files. */
+/** The TLS context, which is reloaded when its PEM files change. */
 final class Credentials {
   private static final long REREAD_EVERY_MS = 1000;
   private static final char[] PASSWORD = "in memory".toCharArray();
-  // PEM, or base64 of PEM or DER. A Path has dropped double slashes, so a line may be short.
+  // Matches key material given as a path: PEM, or base64. Path drops "//", so lines may be short.
   private static final Pattern MAY_BE_A_KEY =
       Pattern.compile("\\n|-----|(MI|MH|MC4C|MEcC|LS0t)[\\w+/]{40}|[A-Za-z0-9+]{70}");
 
@@ -44,14 +44,14 @@ final class Credentials {
     }
   }
 
-  /** Gives another object once the files have changed, and null if there are none. */
+  /** Returns the TLS context, or null if none is configured. A reload creates a new object. */
   SSLContext current() {
     try {
       if (Clock.nowMs() - readAtMs >= REREAD_EVERY_MS) {
         read();
       }
     } catch (IOException | GeneralSecurityException | IllegalArgumentException error) {
-      // In the middle of a renewal the files don't fit, and the old ones serve on.
+      // The files may not match during a rotation, so keep the old ones.
     }
     return context;
   }
@@ -64,7 +64,7 @@ final class Credentials {
     var read = List.of(textOf(config.caCert, "the CA (HOLDFAST_CACERT)"),
         textOf(config.cert, "the certificate (HOLDFAST_CERT)"),
         textOf(config.key, "the key (HOLDFAST_KEY)"));
-    // The issuer's clock may be ahead.
+    // Keep the old certificate if its dates are better: the issuer's clock may be ahead.
     if (!read.equals(contents) && (contents.isEmpty() || config.cert == null
         || worth(read.get(1)) >= worth(contents.get(1)))) {
       var made = SSLContext.getInstance("TLS");
@@ -75,7 +75,7 @@ final class Credentials {
     }
   }
 
-  /** Is 0 before a chain is valid, 2 while it is, and 1 afterwards: it still renews then (A11). */
+  /** Returns 0 if not yet valid, 1 if expired (it can still renew leases, A11), 2 if valid. */
   private static int worth(String pem) throws IOException, GeneralSecurityException {
     var chain = Stream.of(Pem.certificates(pem)).map(X509Certificate.class::cast).toList();
     var now = new Date();
@@ -87,7 +87,7 @@ final class Credentials {
     try {
       return file == null ? "" : Files.readString(file, StandardCharsets.ISO_8859_1);
     } catch (IOException error) {
-      // The error quotes the name, so it must not even be the cause.
+      // If the path is key material, the error would leak it, so don't even keep it as the cause.
       throw MAY_BE_A_KEY.matcher(file.toString()).find()
           ? new IOException(what + " must be the name of a PEM file, not its text") : error;
     }

@@ -10,7 +10,7 @@ import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A lock of the cell as a reentrant {@link Lock} that one thread at a time owns.
+ * A distributed lock with the interface of a reentrant {@link Lock}, owned by one thread at a time.
  *
  * <p>All objects that one client's {@link Client#getLock} returns for a name are the same lock.
  * Each object from {@link Client#reentrantLock} is a separate one, which contends with other
@@ -35,7 +35,7 @@ public final class DistributedLock implements Lock {
     boolean run(Lock mutex) throws E;
   }
 
-  /** Asks the cell for the lock. Gives null if it stays taken. */
+  /** Acquires the lock from the cell. Returns null if another holder keeps it. */
   private interface Acquire<E extends Exception> {
     Grant run() throws E;
   }
@@ -92,8 +92,9 @@ public final class DistributedLock implements Lock {
   }
 
   /**
-   * Ends one hold. The outermost call releases the lock, and waits up to 10 s for the cell to
-   * confirm that, also if the thread is interrupted. An unconfirmed release is not an error.
+   * Decrements the hold count. The outermost call releases the lock, and waits up to 10 s for the
+   * cell to confirm that, even if the thread is interrupted. An unconfirmed release is not an
+   * error.
    *
    * @throws IllegalMonitorStateException if this thread doesn't own the lock
    * @throws UncheckedIOException from the outermost call, if the lock was lost; the thread then no
@@ -150,7 +151,7 @@ public final class DistributedLock implements Lock {
     return local;
   }
 
-  /** Adds one hold. If it returns false or throws, it has changed nothing. */
+  /** Increments the hold count. If it returns false or throws, it has changed nothing. */
   private <E extends Exception> boolean enter(LockLocally<E> lockLocally, Acquire<E> acquire)
       throws E {
     LocalLocks.Entry local = locals.retain(name);
@@ -165,7 +166,7 @@ public final class DistributedLock implements Lock {
     }
   }
 
-  /** The caller has just locked the mutex, and keeps that hold only if this succeeds. */
+  /** The caller has just locked the mutex. This unlocks it again unless there is a grant. */
   private static <E extends Exception> boolean obtainGrant(
       LocalLocks.Entry local, Acquire<E> acquire) throws E {
     boolean hasGrant = false;
@@ -187,7 +188,7 @@ public final class DistributedLock implements Lock {
   private Grant acquireWithin(long timeoutNs, long beganNs) throws InterruptedException {
     long leftNs = Math.max(timeoutNs - (System.nanoTime() - beganNs), 0);
     try {
-      // Both this division and the client's clock round down, and the wait must not be too short.
+      // Add 2 ms, because both toMillis() and the client's clock round down.
       return acquire(TimeUnit.NANOSECONDS.toMillis(leftNs) + 2);
     } catch (UncheckedIOException error) {
       if (System.nanoTime() - beganNs < timeoutNs
@@ -217,8 +218,8 @@ public final class DistributedLock implements Lock {
   }
 
   /**
-   * In a ForkJoinPool, the future's own get() and join() may run other tasks on the waiting thread.
-   * If one of those called lock(), it would pass for the owner.
+   * Returns a semaphore to wait on. In a ForkJoinPool, get() and join() may run other tasks on the
+   * waiting thread. If one of those called lock(), it would be mistaken for the owner.
    */
   private static Semaphore whenDone(CompletableFuture<?> future) {
     var done = new Semaphore(0);

@@ -11,13 +11,13 @@ import java.util.Locale;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 
-/** One entry of the endpoints, with its addresses. */
+/** One configured endpoint, and the addresses that its host name resolves to. */
 final class Endpoint {
   private static final int DEFAULT_PORT = 7420;
   private static final long RESOLVE_EVERY_MS = 2000;
   private static final long SLOW_LOOKUP_MS = 500;
 
-  /** One address of an endpoint. It is empty while the name has none. */
+  /** One address of an endpoint. The address is empty until the host name has been resolved. */
   record Target(Endpoint endpoint, String address) {
     /** True if a member with this HOST:PORT in the cell's configuration is at this target. */
     boolean isAt(String member) {
@@ -35,10 +35,10 @@ final class Endpoint {
     }
   }
 
-  /** The name that a node's certificate must have. Empty for an address, and without TLS. */
+  /** The host name that a node's certificate must match. Empty for an IP, and without TLS. */
   final String tlsName;
 
-  /** Completes when the latest look-up has ended. */
+  /** Completes when the latest DNS lookup has finished. */
   CompletableFuture<Void> resolved = CompletableFuture.completedFuture(null);
 
   private final URI uri;
@@ -75,7 +75,7 @@ final class Endpoint {
     return texts;
   }
 
-  /** Removes cell:ID from the texts, and gives the id or "". With a port, "cell" is a host. */
+  /** Removes cell:ID from the list, and returns the ID or "". cell:PORT is a host, and stays. */
   static String takeCell(List<String> texts) {
     var items = texts.stream()
         .filter(text -> text.matches("(cell:(?!0*\\d{1,5}(/|$))|(?i:cell=)).*")).toList();
@@ -112,7 +112,7 @@ final class Endpoint {
     return scheme.equals("https");
   }
 
-  /** Never waits for DNS, because a renewal must not. It gives the last known addresses. */
+  /** Returns the last known addresses. It never waits for DNS, which would delay renewals. */
   List<Target> targets() {
     if (isName && Clock.nowMs() >= resolveAtMs) {
       resolveAtMs = Long.MAX_VALUE;
@@ -126,7 +126,7 @@ final class Endpoint {
     return targets;
   }
 
-  /** Waits for the look-up if the address is empty. */
+  /** Builds the HTTP request. If the address is empty, it first waits for the DNS lookup. */
   CompletableFuture<HttpRequest> message(String address, Request request, Scope scope) {
     if (address.isEmpty()) {
       return scope.bound(resolved).thenCompose(done -> targets.get(0).address().isEmpty()
@@ -137,8 +137,8 @@ final class Endpoint {
     if (scope.reason() != null) {
       return CompletableFuture.failedFuture(scope.reason());
     }
-    // Java's client lets nobody set Host. A URL with one address keeps its name, for virtual hosts,
-    // but only while DNS works: the JDK looks the name up for each request.
+    // HttpClient can't set the Host header, so a URL with one address keeps its name, for virtual
+    // hosts. That applies only while DNS works, because the JDK resolves the name for each request.
     boolean keepsName = isUrl && targets.size() == 1 && Clock.nowMs() < dnsWorksUntilMs;
     String url =
         origin(keepsName ? uri.getHost() : address) + uri.getRawPath() + request.pathAndQuery();
@@ -151,7 +151,7 @@ final class Endpoint {
     return scheme + "://" + host + (port < 0 ? "" : ":" + port);
   }
 
-  /** An IPv6 address has many spellings. With its brackets, it is never looked up in DNS. */
+  /** Canonicalizes a host. An IPv6 address in brackets is parsed without a DNS lookup. */
   private static String normalized(String host) {
     try {
       return host.startsWith("[") && host.endsWith("]")

@@ -6,7 +6,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 
-/** One hold of a lock, or of several that were taken together. Any thread may use it. */
+/** A held lock, or several locks that were acquired together. It is thread-safe. */
 public final class Grant implements AutoCloseable {
   private final Pool pool;
   private final Session session;
@@ -27,36 +27,36 @@ public final class Grant implements AutoCloseable {
     }
   }
 
-  /** The fencing token of the first name. Give it to what you write to. */
+  /** Returns the first lock's fencing token. Send it with every write that the lock guards. */
   public long token() {
     return Long.parseUnsignedLong(holds.get(0).token());
   }
 
-  /** The token of each name. */
+  /** Returns the fencing token of each lock, by name. */
   public Map<String, Long> tokens() {
     return holds.stream().collect(
         Collectors.toUnmodifiableMap(Hold::lock, hold -> Long.parseUnsignedLong(hold.token())));
   }
 
-  /** Which permits of a semaphore this grant has. They count from 0. */
+  /** Returns the numbers of the semaphore permits that this grant holds, from 0. */
   public List<Integer> permitNumbers() {
     return holds.get(0).permitNumbers();
   }
 
-  /** True while the lock is certainly held. It needs no network, and false is final. */
+  /** Returns whether the lock is certainly held, without a request. Once false, it stays so. */
   public boolean held() {
     return lease.isAlive() && released == null;
   }
 
-  /** Completes with the reason when the lock is lost, and never after a release. */
+  /** Returns a future that completes when the lock is lost, but never after a release. */
   public CompletableFuture<LockLostException> lost() {
     return lost.copy();
   }
 
   /**
-   * Gives the lock back. The future fails with {@link LockLostException} if the lock was lost
-   * before. It fails with the code unavailable if the cell doesn't answer within 10 s; the client
-   * then goes on trying. Further calls give the same.
+   * Releases the lock. The future fails with {@link LockLostException} if the lock was already
+   * lost. If the cell doesn't respond within 10 s, it fails with the code unavailable, and the
+   * client keeps retrying. Later calls report the same result.
    */
   public CompletableFuture<Void> releaseAsync() {
     CompletableFuture<Void> outcome = release();
@@ -64,26 +64,26 @@ public final class Grant implements AutoCloseable {
   }
 
   /**
-   * Gives the lock back, and waits for the cell unless the thread is interrupted. An unanswered
-   * release is no error, because the work ended under the lock.
+   * Releases the lock, and waits for the cell unless the thread is interrupted. An unconfirmed
+   * release is not an error, because the work finished under the lock.
    *
-   * @throws LockLostException if the lock was lost before
+   * @throws LockLostException if the lock was already lost
    */
   @Override
   public void close() throws LockLostException {
     try {
       Loop.await(release());
     } catch (LockLostException loss) {
-      // A new one, since try-with-resources refuses the exception that its body has thrown.
+      // Throw a new exception: try-with-resources can't suppress the one that its body threw.
       throw newLoss(loss.getCause());
     } catch (HoldfastException unanswered) {
-      // The client goes on trying, and the lease expires by itself.
+      // The client keeps retrying, and otherwise the lease expires.
     } catch (InterruptedException interrupted) {
       Thread.currentThread().interrupt();
     }
   }
 
-  /** Only after held() has returned false. */
+  /** Returns why the lock is not held. Call it only after held() has returned false. */
   LockLostException whyNotHeld() {
     return newLoss(lease.whyEnded() instanceof LockLostException loss
         ? loss.reason : new IllegalStateException("its grant has been released"));
@@ -94,7 +94,7 @@ public final class Grant implements AutoCloseable {
     return new LockLostException(holds.get(0).lock(), cause);
   }
 
-  /** For a grant that the program never saw. The future waits for the cell for at most 10 s. */
+  /** Releases a grant that the application never received. The future waits at most 10 s. */
   CompletableFuture<Void> abandon() {
     lease.tokens.clear();
     return lease.cell.within(Cell.CLOSE_WITHIN_MS, lease.cell.scope)
@@ -103,13 +103,13 @@ public final class Grant implements AutoCloseable {
 
   private void onLoss() {
     if (released != null && !released.isDone()) {
-      return; // the release began in time, and reports what becomes of it
+      return; // the release began before the loss, and reports the outcome
     }
     var loss = whyNotHeld();
     logIfLost(loss);
     lost.completeAsync(() -> {
       if (loss.getCause() == Lease.HELD_TOO_LONG) {
-        Loop.MAIN.execute(() -> pool.discard(session)); // it doesn't wait for the callbacks
+        Loop.MAIN.execute(() -> pool.discard(session)); // release without waiting for callbacks
       }
       return loss;
     }, Loop.LOSSES);
@@ -121,11 +121,11 @@ public final class Grant implements AutoCloseable {
     }
   }
 
-  /** The future completes on the loop, so users' code must not get it. */
+  /** The future completes on the loop's thread, so it must not be passed to application code. */
   synchronized CompletableFuture<Void> release() {
     if (released == null && lease.endHold()) {
       var outcome = new CompletableFuture<Void>();
-      released = outcome; // held() is false before the cell can hear of it
+      released = outcome; // held() must be false before the release is sent
       Loop.start(this::giveBack).whenComplete((done, error) -> {
         if (error == null) {
           outcome.complete(null);
@@ -146,7 +146,7 @@ public final class Grant implements AutoCloseable {
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(this::send)
         .exceptionallyCompose(error -> {
           Throwable why = Loop.unwrap(error);
-          // The work ended while the lock was held, so a deadline that passes now is no loss.
+          // The work finished under the lock, so a lease deadline that passes now is not a loss.
           if (lease.hasTimedOut() || HoldfastException.hasCode(why.getCause(), "closed")) {
             why = HoldfastException.unavailable(cell.router.lastFailure);
           } else if (HoldfastException.hasCode(why, "notHeld")) {
@@ -164,7 +164,7 @@ public final class Grant implements AutoCloseable {
     if (lease.terms.minHoldMs() == 0) {
       return session.release(holds, scope).thenRun(() -> pool.keepIdle(session));
     }
-    // Only the end of its lease leaves a lock in its minimum hold. The renewal finds a loss.
+    // A release would skip the minimum hold time, so close the lease. Renew first to detect loss.
     return lease.post("/renew", Map.of(), scope)
         .thenCompose(renewed -> scope.bound(pool.discard(session)).thenApply(deleted -> null));
   }

@@ -8,11 +8,11 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A lease that renews itself, and the layer below {@link Client}. Any thread may use it, but it
- * makes its changes in turn: a release waits for an acquire that began before.
+ * An automatically renewed lease, and the layer below {@link Client}. It is thread-safe, but runs
+ * one call at a time: a release waits for an earlier acquire.
  */
 public final class Holdfast implements AutoCloseable {
-  /** A refusal by the cell, or the code leaseLost when the session has ended. */
+  /** A rejection by the cell. Its code is leaseLost if the session has been lost. */
   public static final class Refused extends HoldfastException {
     private static final long serialVersionUID = 1;
 
@@ -25,7 +25,7 @@ public final class Holdfast implements AutoCloseable {
   private final Lease lease;
   private final Turns turn = new Turns(1);
 
-  /** Takes the endpoints of some nodes, or of a load balancer. */
+  /** Opens a session, given the endpoints of some nodes or of a load balancer. */
   public Holdfast(List<String> nodes, Duration ttl) throws Refused, InterruptedException {
     var terms = new Lease.Terms(ttl.toMillis(), 0);
     var cell = new Cell(Config.fromEnvironment().withEndpoints(nodes), new Log(null));
@@ -40,7 +40,7 @@ public final class Holdfast implements AutoCloseable {
     session = new Session(lease);
   }
 
-  /** The token, or nothing after the timeout. An interrupt withdraws the request. */
+  /** Returns the lock's token, or nothing after the timeout. An interrupt cancels the wait. */
   public Optional<String> acquire(String name, Duration timeout)
       throws Refused, InterruptedException {
     var wish = new Session.Wish(
@@ -65,12 +65,15 @@ public final class Holdfast implements AutoCloseable {
     }
   }
 
-  /** Ask before each step of the work, and give the token to what you write to. */
+  /**
+   * Reports whether the lock with this token is certainly held. Call it before each step of the
+   * work, and send the token with every write.
+   */
   public boolean holds(String token) {
     return lease.isAlive() && lease.tokens.contains(token);
   }
 
-  /** Gives a lock back. After an interrupt that goes on in the background. */
+  /** Releases a lock. After an interrupt, the release continues in the background. */
   public void release(String name, String token) throws Refused, InterruptedException {
     try {
       Loop.await(releaseInTurn(List.of(new Hold(name, token, List.of()))));
@@ -81,7 +84,7 @@ public final class Holdfast implements AutoCloseable {
     }
   }
 
-  /** Ends the session. If no node answers within 10 s, the lease expires by itself. */
+  /** Closes the session. If no node responds within 10 s, the lease is left to expire. */
   @Override
   public void close() {
     Cell cell = lease.cell;
@@ -92,7 +95,7 @@ public final class Holdfast implements AutoCloseable {
     });
   }
 
-  /** Keeps the turn until the outcome is known, even if the caller has gone. */
+  /** Blocks the session's other calls until the outcome is known, even if the caller gave up. */
   private CompletableFuture<Void> acquireInTurn(
       Session.Wish wish, Scope call, CompletableFuture<List<Hold>> result) {
     return session.acquire(wish, call).handle((holds, error) -> {
@@ -104,7 +107,7 @@ public final class Holdfast implements AutoCloseable {
       return result.isCompletedExceptionally() || holds.isEmpty();
     }).thenCompose(isOpen -> !isOpen ? CompletableFuture.completedFuture(null)
         : session.withdraw(lease.scope).handle((done, error) -> {
-          if (error != null) { // else the lease might go on renewing a hold that nobody knows
+          if (error != null) { // or the lease may keep a grant that no caller has
             lease.scope.end(new LockLostException(Loop.unwrap(error)));
           }
           return null;

@@ -3,11 +3,11 @@ package holdfast;
 import java.io.IOException;
 import java.util.List;
 
-/** A refusal by the cell, or a failure to reach it. The cause says why, if that is known. */
+/** A rejection by the cell, or a failure to reach it. The cause has the details, if known. */
 public class HoldfastException extends IOException {
   private static final long serialVersionUID = 1;
 
-  /** One of leaseLost, unavailable and closed, or a code of the HTTP API. */
+  /** The error code: leaseLost, unavailable, closed, or a code of the HTTP API. */
   public final String code;
 
   HoldfastException(String code, String message, Throwable cause) {

@@ -6,7 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** JSON as maps, lists, strings, doubles and booleans. The JDK has no reader for it. */
+/** Reads and writes JSON as maps, lists, strings, doubles and booleans. The JDK has no API. */
 final class Json {
   private static final int MAX_DEPTH = 32;
 
@@ -17,7 +17,7 @@ final class Json {
     this.text = text;
   }
 
-  /** Gives an empty map for text that is no JSON object. */
+  /** Returns an empty map if the text is not a JSON object. */
   static Map<?, ?> readObject(String text) {
     try {
       return new Json(text).value(0) instanceof Map<?, ?> object ? object : Map.of();

@@ -33,12 +33,12 @@ public final class Leader {
     return value.clone();
   }
 
-  /** The fencing token of the leader's grant. It identifies the term, and increases with each. */
+  /** The leader's fencing token, which identifies the term, and is greater in each new term. */
   public long token() {
     return holder.token();
   }
 
-  /** The process that leads. */
+  /** The leader's process. */
   public LockInfo.Owner owner() {
     return holder.owner();
   }

@@ -5,23 +5,23 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * Knows which of the client's own targets is the leader, where a change needs the fewest round
- * trips. Followers name it in their responses. A wrong hint costs only time, because every node
- * accepts every request.
+ * Tracks which of the client's addresses is the leader, where a change needs the fewest round
+ * trips. Followers name the leader in their responses. A wrong hint costs only time, because every
+ * node accepts every request.
  */
 final class LeaderHint {
-  // A follower notices a frozen leader after about 650 ms, and the client must not be slower.
+  // An attempt at the hint must time out before a follower would detect a hung leader (650 ms).
   private static final long PATIENCE_MS = 250;
   private static final long FIRST_PAUSE_MS = 1000;
   private static final long LONGEST_PAUSE_MS = 30_000;
 
   private final Router router;
-  private final Supplier<String> cellId; // gives null until the client has established its cell
+  private final Supplier<String> cellId; // returns null until the client's cell is confirmed
   private final boolean isEnabled;
-  private Target leader; // or null
+  private Target leader; // null if there is no hint
   private long checkTookMs;
-  private Target checking; // or null
-  private boolean namesAnother; // that target, since its check began
+  private Target checking; // the target that is being checked, or null
+  private boolean namesAnother; // the checked target has named another leader during the check
   private long pausedAtMs = Long.MIN_VALUE;
   private String unreachable; // the address that failed the latest check, or null
   private int failures; // consecutive failed checks of that address
@@ -34,12 +34,12 @@ final class LeaderHint {
     isEnabled = router.endpoints.stream().map(Endpoint::usesTls).distinct().count() == 1;
   }
 
-  /** Null without a hint, and if the leader's name no longer resolves to its address. */
+  /** Returns the leader's target, or null without a hint or if DNS no longer lists it. */
   Target target() {
     return leader != null && leader.endpoint().targets().contains(leader) ? leader : null;
   }
 
-  /** How long an attempt at the leader may take, apart from its wait, before it is overdue. */
+  /** Returns the timeout of an attempt that is sent to the hint, in addition to its waitMs. */
   long patienceMs(long usualMs) {
     return Math.min(usualMs, PATIENCE_MS + checkTookMs);
   }
@@ -57,12 +57,12 @@ final class LeaderHint {
       namesAnother |= from.equals(checking);
     }
     if (!named.isEmpty() && (leader == null || !named.contains(leader)) && mayCheck(address)) {
-      int turn = address.equals(unreachable) ? failures : 0; // the addresses of a name take turns
+      int turn = address.equals(unreachable) ? failures : 0; // rotate through the name's addresses
       check(named.get(turn % named.size()), address, id);
     }
   }
 
-  /** For a target that has failed an attempt, or may have. */
+  /** Drops the hint if it is this target, where an attempt has failed or may have. */
   void dropIfAt(Target target) {
     if (target.equals(leader)) {
       leader = null;
@@ -76,7 +76,7 @@ final class LeaderHint {
         && !router.isShortOfDescriptors();
   }
 
-  /** No caller waits for this, so a leader behind a firewall delays nobody. */
+  /** Verifies a hint in the background, so that a leader behind a firewall delays no call. */
   private void check(Target target, String address, String id) {
     checking = target;
     namesAnother = false;

@@ -16,8 +16,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * may use it. Concurrent calls of {@code next} take turns, and each state goes to one of them.
  */
 public final class LeaderObserver implements AutoCloseable {
-  private static final long LONG_POLL_MS = 5000; // an unresponsive node is noticed soon after this
-  private static final long POLL_EVERY_MS = 1000; // without a long poll, or after compaction
+  private static final long LONG_POLL_MS = 5000; // bounds the time to detect a hung node
+  private static final long POLL_EVERY_MS = 1000; // between short polls, and after compaction
 
   private final Cell cell;
   private final Scope clientScope;
@@ -41,7 +41,7 @@ public final class LeaderObserver implements AutoCloseable {
    * the one returned last: there is a new leader, a new value, or a vacancy. While the cell is
    * unreachable, it retries without a time limit, and logs one warning after 30 s.
    *
-   * @return the leader, or nothing if there is none
+   * @return the leader, or an empty Optional if there is none
    * @throws HoldfastException with the code closed if the observer or its client is closed, or if
    *     retrying can't help, for example with invalidArgument or permissionDenied
    * @throws InterruptedException if the thread is interrupted; the observer remains usable
@@ -72,10 +72,10 @@ public final class LeaderObserver implements AutoCloseable {
         () -> scope.end(new HoldfastException("closed", "the observer is closed", null)));
   }
 
-  /** Makes one request. True if it has found a state to report. */
+  /** Sends one request, and returns true if it found a new state to report. */
   private boolean advance() throws HoldfastException, InterruptedException {
     if (cursor == null) {
-      // The cursor comes before the read of the lock, so that no change falls between the two.
+      // Get the cursor before reading the lock, so that no change falls between the two.
       cursor = read(Reads.cursor(name)).text("revision");
       mayHaveChanged = true;
     } else if (mayHaveChanged) {
@@ -110,7 +110,7 @@ public final class LeaderObserver implements AutoCloseable {
     return isNews;
   }
 
-  /** While descriptors are short, it gives up its long poll as a waiting acquire does. */
+  /** Polls for events. While descriptors are short, only the oldest waiters may long-poll. */
   private Answer pollEvents() throws HoldfastException, InterruptedException {
     Request waiting = Reads.events(name, cursor, LONG_POLL_MS);
     Request brief = Reads.events(name, cursor, 0);
@@ -120,7 +120,7 @@ public final class LeaderObserver implements AutoCloseable {
   }
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
-    request.failsOnTls = !hasReported; // later it may be a certificate that is being replaced
+    request.failsOnTls = !hasReported; // later, a TLS error may be a certificate rotation
     return Reads.await(call -> ask(request, call), clientScope, scope);
   }
 
@@ -145,7 +145,7 @@ public final class LeaderObserver implements AutoCloseable {
     }
   }
 
-  /** Gives an empty answer after that time, or as soon as the scope ends. */
+  /** Completes with an empty Answer after this time, or as soon as the scope ends. */
   private static CompletableFuture<Answer> pause(long ms, Scope call) {
     var over = new CompletableFuture<Answer>();
     new Scope(call).endAfter(ms, CancellationException::new)
@@ -153,7 +153,7 @@ public final class LeaderObserver implements AutoCloseable {
     return over;
   }
 
-  /** 0 unless an election has a leader. The first token of a shared lock may also decrease. */
+  /** Returns an election leader's token, or else 0. A shared lock's first token may decrease. */
   private static long termOf(Answer lock) {
     return lock.text("kind").equals("election") ? Leader.of(lock).map(Leader::token).orElse(0L) : 0;
   }

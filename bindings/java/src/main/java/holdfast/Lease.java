@@ -9,14 +9,14 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
-/** A lease, and the time until which its holds are certain. The Renewer keeps it alive. */
+/** A lease, and the deadline until which its locks are certainly held. Renewer extends it. */
 final class Lease {
-  /** The cause of a loss at the maximum hold. */
+  /** The cause of a loss when a grant reaches its maximum hold time. */
   static final Throwable HELD_TOO_LONG = new IOException("it reached its maximum hold time");
 
-  /** What a lease is opened with. Only holds with the same terms can use it in turn. */
+  /** The parameters of a lease. A session is reused only for a lock with the same terms. */
   record Terms(long ttlMs, long minHoldMs) {
-    // The cell checks the rest. The TTL paces the tries, so it must be sane before the first.
+    // The attempt timeout derives from the TTL, so check that here. The cell checks the rest.
     Terms {
       if (ttlMs < 500 || ttlMs > 86_400_000) {
         throw new IllegalArgumentException(
@@ -38,24 +38,24 @@ final class Lease {
   final String path;
   final long beatMs;
 
-  /** The tokens of the holds that the program was given. Callers' threads only read it. */
+  /** The tokens that were returned to the application. Callers' threads only read this set. */
   final Set<String> tokens = ConcurrentHashMap.newKeySet();
 
-  /** Ends with the lease. That stops the renewals for good, and sends nothing. */
+  /** Ends with the lease. Ending it stops the renewals permanently, and sends no request. */
   final Scope scope = new Scope();
 
-  /** When the request was sent that last extended the lease. */
+  /** The send time of the request that last extended the lease. */
   long sentMs;
 
   long renewAtMs;
 
-  /** The renewer's tries since the lease was last extended. */
+  /** The number of renewal attempts since the lease was last extended. */
   int misses;
 
-  /** The latest of those tries, or null. */
+  /** The latest renewal attempt since the lease was last extended, or null. */
   Renewal renewal;
 
-  volatile Throwable failure; // of the last of them that has failed
+  volatile Throwable failure; // the last renewal error since the lease was extended
 
   private final boolean forOneHold;
   private final AtomicReference<Validity> validity =
@@ -72,9 +72,9 @@ final class Lease {
   }
 
   /**
-   * Unless adopt is null, the lease is for one hold, and ends when one of its locks is taken away.
-   * If the caller gives up, adopt gets the lease that was opened nevertheless, whose cell is not
-   * confirmed yet.
+   * Opens a lease. If adopt is set, the lease serves one grant at a time, and ends when one of its
+   * locks is force-released. If the caller gives up but the lease opens anyway, adopt receives it,
+   * before its cell has been confirmed.
    */
   static CompletableFuture<Lease> open(
       Cell cell, Terms terms, Scope caller, Consumer<Lease> adopt) {
@@ -119,7 +119,7 @@ final class Lease {
     deleteUnused(cell, id, terms);
   }
 
-  /** Any thread may ask. False is final. */
+  /** Any thread may call this. Once it returns false, it always does. */
   boolean isAlive() {
     return isAliveAt(Clock.nowMs());
   }
@@ -154,19 +154,19 @@ final class Lease {
     return validity.get().timeout != null;
   }
 
-  /** Null until isAlive() is false. */
+  /** Returns why the lease ended, or null until isAlive() is false. */
   Throwable whyEnded() {
     return hasTimedOut() ? validity.get().timeout : scope.reason();
   }
 
-  /** Ends the lease after so long, unless endHold() comes first. */
+  /** Ends the lease after the grant's maximum hold time, unless endHold() is called first. */
   void limitHold(long ms) {
     long untilMs = Clock.nowMs() + ms;
     holdUntil(untilMs);
     cell.renewer.wakeBy(untilMs);
   }
 
-  /** Lifts the limit, which the next hold must not inherit. False if the hold was lost before. */
+  /** Clears the maximum hold time for the next grant. Returns false if the lock was lost. */
   boolean endHold() {
     if (!isAlive()) {
       return false;
@@ -194,7 +194,7 @@ final class Lease {
     return ask(request, caller);
   }
 
-  /** Sends a request, which also renews the lease. "queued" is an answer, not an error. */
+  /** Sends a request, which also renews the lease. "queued" doesn't count as an error. */
   private CompletableFuture<Answer> ask(Request request, Scope caller) {
     Set<String> known = Set.copyOf(tokens);
     return new Scope(scope, caller).run(own -> cell.ask(request, own)).thenCompose(answer -> {
@@ -208,17 +208,17 @@ final class Lease {
     });
   }
 
-  /** Takes the tokens that were known at the request: an answer can't know of a later grant. */
+  /** Applies a response. `known` has the tokens held at send time; later ones may be missing. */
   void learn(Set<String> known, Answer answer) {
     if (HoldfastException.hasCode(answer.error(), "leaseNotFound")) {
       scope.end(new LockLostException(answer.error()));
     }
     if (!isAlive()) {
-      return; // a late answer revives nothing
+      return; // a late response must not revive an ended lease
     }
     extend(answer);
     if (answer.number("holdCount") > answer.list("holds").size()) {
-      return; // the list is cut
+      return; // the list of holds is truncated
     }
     var missing = new HashSet<>(known);
     answer.objects("holds").forEach(hold -> missing.remove(hold.text("token")));
@@ -238,7 +238,7 @@ final class Lease {
       misses = 0;
       renewal = null;
       failure = null;
-      // G11: with a long TTL, a later renewal would need the cell's disks.
+      // G11: renew a long TTL early, so that the renewal needs no disk write.
       renewAtMs = sentMs + (ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000));
     }
   }
@@ -248,7 +248,7 @@ final class Lease {
         ? "opening the lease took longer than its TTL" : null;
   }
 
-  /** Tries only briefly. The lease is empty, and would expire by itself. */
+  /** Closes an unused session, best effort: it holds no lock, and expires anyway. */
   private static void deleteUnused(Cell cell, String session, Terms terms) {
     if (!session.isEmpty() && cell.checkId(Answer.cellOfSession(session)) == null) {
       String path = "/v1/sessions/" + session;

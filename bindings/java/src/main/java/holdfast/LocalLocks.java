@@ -5,8 +5,8 @@ import java.util.Map;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Which thread owns each name, for the {@link DistributedLock} objects that share this table. It
- * has an entry only while a thread holds or awaits the name.
+ * Tracks which thread owns each name, for the {@link DistributedLock} objects that share this
+ * table. It has an entry only while a thread holds or awaits the name.
  */
 final class LocalLocks {
   private final Map<String, Entry> entries = new HashMap<>();

@@ -2,12 +2,12 @@ package holdfast;
 
 import java.util.List;
 
-/** Who held a lock when the cell answered, and how many waited. A free lock has no holders. */
+/** A lock's holders and number of waiters at the time of the read. A free lock has no holders. */
 public record LockInfo(List<Holder> holders, int waiters) {
-  /** One hold of the lock. The reason is empty if its holder gave none. */
+  /** One holder of the lock. The reason is empty if the holder gave none. */
   public record Holder(long token, Owner owner, String reason) {}
 
-  /** What a holder says about itself. Only the name is proven, and it is empty without a proof. */
+  /** A holder's process. Only the name is verified: an authenticated identity, or empty. */
   public record Owner(String host, long pid, String program, String user, String name) {}
 
   static LockInfo of(Answer lock) {

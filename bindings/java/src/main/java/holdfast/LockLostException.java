@@ -1,10 +1,10 @@
 package holdfast;
 
-/** The hold has ended without a release, so another program may have had the lock since. */
+/** The lock was lost before it was released, so another client may have acquired it since. */
 public final class LockLostException extends HoldfastException {
   private static final long serialVersionUID = 1;
 
-  /** The cause. The loop and callers both read it, and getCause() is synchronized. */
+  /** A copy of the cause, because getCause() is synchronized and the loop must not block. */
   final transient Throwable reason;
 
   LockLostException(Throwable cause) {

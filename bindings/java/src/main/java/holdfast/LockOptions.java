@@ -7,7 +7,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.function.Consumer;
 
-/** Says how a lock is to be held. Each method returns a changed copy. */
+/** The options of an acquire. They are immutable: each method returns a modified copy. */
 public final class LockOptions {
   static final long USUAL_TTL_MS = 10_000;
 
@@ -22,48 +22,48 @@ public final class LockOptions {
 
   private LockOptions() {}
 
-  /** An exclusive lock with a TTL of 10 s. */
+  /** Returns the default options: an exclusive lock with a TTL of 10 s. */
   public static LockOptions defaults() {
     return new LockOptions();
   }
 
-  /** Says how long the lock outlives a holder that dies: 500 ms to a day. */
+  /** Sets the TTL, which is how long the lock outlives a crashed holder: 500 ms to 24 h. */
   public LockOptions withTtl(Duration ttl) {
     return changed(copy -> copy.terms = new Lease.Terms(ttl.toMillis(), terms.minHoldMs()));
   }
 
-  /** Holds every name together with other shared holders. */
+  /** Acquires all the locks in shared mode, which admits other shared holders. */
   public LockOptions shared() {
     return changed(copy -> copy.mode = "shared");
   }
 
-  /** Takes further locks in the same request: all of them, or none. */
+  /** Acquires additional locks in the same request: either all are granted, or none. */
   public LockOptions withNames(String... names) {
     return changed(copy -> copy.names = List.of(names));
   }
 
-  /** Makes the first name a semaphore with so many permits. Further names stay locks. */
+  /** Makes the first name a semaphore with this capacity. Other names remain locks. */
   public LockOptions withCapacity(int capacity) {
     return changed(copy -> copy.capacity = capacity);
   }
 
-  /** Takes so many permits of a semaphore, by default one. */
+  /** Sets how many permits of a semaphore to acquire. The default is one. */
   public LockOptions withPermits(int permits) {
     return changed(copy -> copy.permits = permits);
   }
 
-  /** Tells those who wait what the lock is held for. */
+  /** Sets the reason for holding the lock, which other clients can see. */
   public LockOptions withReason(String reason) {
     return changed(copy -> copy.reason = Objects.requireNonNull(reason));
   }
 
-  /** Keeps the lock taken for so long after its grant, even after a release or a crash. */
+  /** Keeps the lock held for this long after the grant, even after a release or crash. */
   public LockOptions withMinHold(Duration least) {
     return changed(copy -> copy.terms = new Lease.Terms(terms.ttlMs(), least.toMillis()));
   }
 
   /**
-   * Ends the hold so long after its grant; zero is no limit. The client then reports a loss and
+   * Limits how long the lock is held; zero means no limit. The client then reports a loss and
    * releases the lock, without waiting for the work to stop.
    */
   public LockOptions withMaxHold(Duration most) {

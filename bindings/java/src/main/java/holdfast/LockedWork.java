@@ -28,8 +28,8 @@ final class LockedWork<T> {
   }
 
   /**
-   * The default executor, for one task. Work may interrupt its thread later, when a pool would
-   * reuse it. The caller creates the thread, which therefore inherits that caller's context.
+   * Returns the default executor, for one task. It isn't a pool, because the work may interrupt its
+   * thread after returning. The caller creates the thread, which thus inherits its context.
    */
   static Executor newThread() {
     var submitted = new AtomicReference<Runnable>();
@@ -55,7 +55,7 @@ final class LockedWork<T> {
   }
 
   private void submit(Grant grant) {
-    // These don't wait for the executor, which may never run the task.
+    // Skip the work on cancellation or loss, without waiting for the executor to run the task.
     result.whenComplete((value, error) -> skip(grant, CancellationException::new));
     grant.lost().thenRun(() -> skip(grant, grant::whyNotHeld));
     try {
@@ -70,13 +70,13 @@ final class LockedWork<T> {
     }
   }
 
-  /** Unless the work has started, releases the lock without its minimum hold and fails the call. */
+  /** Unless the work has started, fails the call and releases the lock with no minimum hold. */
   private void skip(Grant grant, Supplier<Throwable> reason) {
     if (isDecided.compareAndSet(false, true)) {
       Throwable why = reason.get();
       boolean wasHeld = grant.held();
       CompletableFuture<Void> released = Loop.start(grant::abandon);
-      // After a loss, the cell may be unreachable.
+      // After a loss, don't wait for the release, because the cell may be unreachable.
       CompletableFuture<Void> ready = wasHeld ? released : CompletableFuture.completedFuture(null);
       ready.whenCompleteAsync(
           (done, error) -> result.completeExceptionally(why), Loop.callbacksOf(ready));

@@ -4,7 +4,7 @@ import java.time.ZoneId;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 
-/** Warns of overdue renewals and lost locks. An outage can't flood the logger, nor wait for it. */
+/** Logs warnings. Those about renewals and losses are rate-limited and asynchronous. */
 final class Log {
   private static final long WINDOW_MS = 10_000;
   private static final int LOSSES_IN_A_WINDOW = 10;
@@ -18,13 +18,13 @@ final class Log {
   private int losses;
   private Future<?> window = CompletableFuture.completedFuture(null);
 
-  /** Without a logger it is silent. */
+  /** With a null logger, nothing is logged. */
   Log(System.Logger logger) {
     this.logger = logger;
   }
 
   static Log toSystemLogger() {
-    // The first line would read the time zones. Without a free descriptor that fails for good.
+    // Load the time zones now. Later, a lack of file descriptors would break them permanently.
     ZoneId.systemDefault().getRules();
     return new Log(System.getLogger("holdfast"));
   }
@@ -36,7 +36,7 @@ final class Log {
         logger.log(System.Logger.Level.WARNING, "holdfast: " + text);
       }
     } catch (RuntimeException broken) {
-      // There is no other place to report it.
+      // A failing logger can't be reported anywhere else.
     }
   }
 

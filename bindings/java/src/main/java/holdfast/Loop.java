@@ -18,32 +18,32 @@ import java.util.function.Supplier;
  * The package's threads, which all clients share. They start before the first request, and exit
  * only when no lease or request remains, because the process may reach its thread limit meanwhile.
  *
- * <p>While there is a lease, renewals must share no lock with callers. A released lock wakes only
- * one waiter. If that is a virtual thread, the others wait until it gets a carrier.
+ * <p>While there is a lease, renewals must share no mutex with callers. Unlocking wakes only one
+ * waiter. If that is a virtual thread, the others wait until it gets a carrier.
  */
 final class Loop {
   private static final List<ThreadPoolExecutor> POOLS = new ArrayList<>();
   private static final Scheduler SCHEDULER = new Scheduler(kept(1, "holdfast"));
 
-  /** The one thread that owns all state. Nothing blocks on it, and no user's code runs on it. */
+  /** The loop: the one thread that owns all state. It never blocks or runs application code. */
   static final Executor MAIN = task -> after(0, task);
 
-  /** For completing users' futures, and for calling their executors. */
+  /** Completes the application's futures, and calls its executors. */
   static final Executor CALLBACKS = new BlockingTasks(kept(1, "holdfast-callbacks"));
 
-  /** For completing Grant.lost(), which must not wait for other callbacks at the thread limit. */
+  /** Completes Grant.lost(), which must not wait for other callbacks at the thread limit. */
   static final Executor LOSSES = new BlockingTasks(kept(1, "holdfast-losses"));
 
-  /** For DNS, the logger, and closing HTTP clients. */
+  /** Runs DNS lookups and the logger, and closes HTTP clients. */
   static final Executor BLOCKING = new BlockingTasks(kept(1, "holdfast-reserve"));
 
-  /** For the work of the HTTP clients. */
+  /** The executor of the JDK's HTTP clients, except the renewer's. */
   static final Workers HTTP = new Workers(kept(4, "holdfast-http"));
 
-  /** The same for renewals, which must not queue behind the handshakes of other requests. */
+  /** The renewer's HTTP executor, so that renewals don't queue behind other handshakes. */
   static final Workers RENEWALS = new Workers(kept(2, "holdfast-renew"));
 
-  // Guards changes of keepsThreads. Nobody begins to wait for it while that is true.
+  // Guards changes of keepsThreads. No thread starts to wait for it while keepsThreads is true.
   private static final Lock LIFECYCLE = new ReentrantLock();
   // The calls of start() that may have checked keepsThreads, but not yet queued their work.
   private static final AtomicInteger STARTING_CALLS = new AtomicInteger();
@@ -78,7 +78,7 @@ final class Loop {
         "the client can't start its threads: raise the process's thread or memory limit", null));
   }
 
-  /** Closes a client. If the threads aren't running, it has no lease whose release to wait for. */
+  /** Closes a client. If the threads can't start, no lease exists, so this doesn't wait. */
   static void close(Supplier<CompletableFuture<Void>> work) {
     if (keepThreads()) {
       start(work).join();
@@ -88,8 +88,8 @@ final class Loop {
   }
 
   /**
-   * Returns the executor that passes this outcome to users' code. After the last lease, there may
-   * be no thread for that except the calling one, which must not be the main thread.
+   * Returns the executor that passes this outcome to application code. Without a lease, the thread
+   * limit may leave only the calling thread, which must not be the loop's.
    */
   static Executor callbacksOf(CompletableFuture<?> outcome) {
     return outcome.isDone() && !keepThreads() ? Runnable::run : CALLBACKS;
@@ -116,7 +116,7 @@ final class Loop {
     return pool;
   }
 
-  /** Starts any missing threads, and keeps all until the loop is idle. False if one can't start. */
+  /** Starts missing threads, and keeps them until the loop is idle. False if one can't start. */
   private static boolean keepThreads() {
     if (keepsThreads) {
       return true;

@@ -21,7 +21,7 @@ import javax.net.ssl.TrustManager;
  * certificate for the dialled address, which DNS has chosen.
  */
 final class NamedContext extends SSLContextSpi {
-  private static final int DNS_NAME = 2; // among a certificate's alternative names
+  private static final int DNS_NAME = 2; // the type code of a dNSName subject alternative name
 
   private final SSLContext context;
   private final String name;
@@ -38,15 +38,15 @@ final class NamedContext extends SSLContextSpi {
   }
 
   /**
-   * Null unless some handshake has accepted a certificate for its common name alone, as the JDK
-   * does. That may be a client's certificate. A body handler can't see which connection is its own.
+   * Returns an error if any handshake accepted a certificate by its common name alone, which may be
+   * a client's. It covers all connections, because a body handler can't identify its own.
    */
   synchronized CertificateException refusal() {
     unchecked.removeIf(this::check);
     return refusal;
   }
 
-  /** False while the handshake is under way. */
+  /** Checks the peer's certificate. Returns false if the handshake hasn't finished. */
   private boolean check(SSLEngine engine) {
     try {
       var certificate = (X509Certificate) engine.getSession().getPeerCertificates()[0];
@@ -65,7 +65,7 @@ final class NamedContext extends SSLContextSpi {
   @Override
   protected synchronized SSLEngine engineCreateSSLEngine(String host, int port) {
     SSLEngine engine = context.createSSLEngine(name, port);
-    if (!host.equalsIgnoreCase(name)) { // a URL that keeps its name has the JDK's own rules
+    if (!host.equalsIgnoreCase(name)) { // if the URL has the name, only the JDK's checks apply
       unchecked.add(engine);
     }
     return engine;

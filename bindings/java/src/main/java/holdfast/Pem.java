@@ -32,7 +32,7 @@ final class Pem {
 
   private Pem() {}
 
-  /** Ignores all around the certificates, such as a BOM or a key. */
+  /** Reads the certificates, and ignores anything around them, such as a BOM or a key. */
   static Certificate[] certificates(String pem) throws GeneralSecurityException {
     var factory = CertificateFactory.getInstance("X.509");
     var found = new ArrayList<Certificate>();
@@ -45,7 +45,7 @@ final class Pem {
       try {
         found.addAll(factory.generateCertificates(new ByteArrayInputStream(bytes)));
       } catch (CertificateException none) {
-        // Its message may quote the file, which may be a key.
+        // Drop the exception: its message may quote the file, which may be a key.
       }
     }
     if (found.isEmpty()) {
@@ -54,7 +54,7 @@ final class Pem {
     return found.toArray(new Certificate[0]);
   }
 
-  /** Throws unless it is the private half of the public key. */
+  /** Reads a private key, and throws unless it matches the public key. */
   static PrivateKey privateKey(String pem, PublicKey owner) throws GeneralSecurityException {
     Matcher block = KEY.matcher(pem);
     if (!block.find()) {
@@ -76,7 +76,7 @@ final class Pem {
     return key;
   }
 
-  /** The JDK reads only PKCS #8. The older forms lack the algorithm, which the public key has. */
+  /** Converts an older key format to PKCS #8 for the JDK, using the public key's algorithm. */
   private static byte[] asPkcs8(byte[] key, PublicKey owner) {
     byte[] info = owner.getEncoded();
     int begin = 2 + (info[1] < 0 ? info[1] & 0x7f : 0);

@@ -9,29 +9,29 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 
-/** The sessions of a client, from their opening to their deletion. */
+/** A client's session pool, which opens, reuses and closes its sessions. */
 final class Pool {
-  // An idle session is kept for its TTL, and at most for so long.
+  // An idle session stays in the pool for its TTL, but no longer than this.
   private static final long LONGEST_IDLE_MS = 30_000;
-  // The same for one whose caller has given up. Without it, a deadline that leaves no time for an
-  // opening would make every later call time out too.
+  // How long the session of a cancelled acquire stays in the pool. If it were closed, calls whose
+  // deadline is too short to open a session would all time out.
   private static final long LONGEST_SPARE_MS = 5000;
-  // Meanwhile the session's renewals may keep a grant that nobody saw.
+  // Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
   private static final long WITHDRAW_WITHIN_MS = 5000;
 
   private final Cell cell;
-  private final Map<Session, Object> open = new HashMap<>(); // each with its first TLS context
+  private final Map<Session, Object> open = new HashMap<>(); // with their original TLS contexts
   private final Map<Session, Future<?>> idle = new HashMap<>();
-  private final ArrayDeque<Session> byAge = new ArrayDeque<>(); // so that those of a burst end
+  private final ArrayDeque<Session> byAge = new ArrayDeque<>(); // idle; the newest is reused first
   private final Set<CompletableFuture<?>> deletions = new HashSet<>();
-  private CompletableFuture<?> withdrawal; // the latest one, or null
+  private CompletableFuture<?> withdrawal; // the latest withdrawal of an acquire, or null
   private boolean isClosed;
 
   Pool(Cell cell) {
     this.cell = cell;
   }
 
-  /** Tries again after a withdrawal, whose session may be what has exhausted the lease quota. */
+  /** Retries a quota error once, after the latest withdrawal has freed its session. */
   CompletableFuture<Session> take(Lease.Terms terms, Scope scope) {
     CompletableFuture<?> awaited = withdrawal;
     return reuseOrOpen(terms, scope).exceptionallyCompose(error ->
@@ -53,7 +53,7 @@ final class Pool {
         if (open.get(session) == files) {
           return CompletableFuture.completedFuture(session);
         }
-        discard(session); // a ban of the replaced certificate would end it
+        discard(session); // banning the old certificate would revoke it
       }
     }
     return Lease.open(cell, terms, scope, lease -> adopt(lease, files)).thenApply(lease -> {
@@ -63,7 +63,7 @@ final class Pool {
     });
   }
 
-  /** Keeps the lease of an abandoned opening once its cell is confirmed. */
+  /** Pools a lease that opened after its caller gave up, once its cell is confirmed. */
   private void adopt(Lease lease, Object files) {
     if (isClosed) {
       lease.closeUnused();
@@ -81,8 +81,8 @@ final class Pool {
   }
 
   /**
-   * Keeps the session of an abandoned acquire once that is withdrawn. The cancel has a higher seq,
-   * so the cell rejects any copy of the acquire that arrives later.
+   * Withdraws a cancelled acquire, and then returns its session to the pool. The cancel request has
+   * a higher seq, so the cell rejects any copy of the acquire that arrives later.
    */
   void recycle(Session session) {
     withdrawal = cell.within(WITHDRAW_WITHIN_MS, session.lease.scope).run(session::withdraw)
@@ -96,7 +96,7 @@ final class Pool {
         });
   }
 
-  /** Takes a session that surely holds nothing and waits for nothing. */
+  /** Returns a session to the pool. It must hold no lock and have no queued acquire. */
   void keepIdle(Session session) {
     keepIdle(session, LONGEST_IDLE_MS);
   }
@@ -109,7 +109,7 @@ final class Pool {
     }
   }
 
-  /** Ends a session. The future says when the cell knows. */
+  /** Closes a session. The future completes when the deletion has finished. */
   CompletableFuture<?> discard(Session session) {
     if (!open.keySet().remove(session)) {
       return CompletableFuture.completedFuture(null);
@@ -120,7 +120,7 @@ final class Pool {
     }
     Lease lease = session.lease;
     lease.scope.end(new LockLostException(HoldfastException.closed()));
-    // A grant that nobody saw must not stay for the minimum hold. After the TTL all has expired.
+    // Withdraw first, or a grant that no caller received would stay for the minimum hold time.
     boolean mayStay = lease.terms.minHoldMs() > 0 && lease.tokens.isEmpty();
     CompletableFuture<?> deletion = cell.within(lease.terms.ttlMs(), cell.scope).run(scope ->
         mayStay ? session.withdraw(scope).thenCompose(done -> session.delete(scope))

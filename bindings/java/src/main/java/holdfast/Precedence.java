@@ -4,15 +4,15 @@ import java.util.HashSet;
 import java.util.Set;
 
 /**
- * Keeps waiters from taking every descriptor that comes free. An opening fails after 30 s, and a
- * new change may have a timeout, whereas a waiter keeps its place in the queue without a poll.
+ * Keeps polls from taking every freed file descriptor. Opening a session fails after 30 s, and a
+ * new change may have a timeout, whereas a waiter keeps its place in the queue without polling.
  */
 final class Precedence {
-  // Polls yield to starved requests, except for the first POLL_WINDOW_MS of each POLL_CYCLE_MS.
+  // While another request lacks a descriptor, polls run only in one window per cycle.
   private static final long POLL_CYCLE_MS = 6000;
-  private static final long POLL_WINDOW_MS = 1000; // a postponed poll asks again within this time
+  private static final long POLL_WINDOW_MS = 1000; // a postponed poll retries within this time
 
-  // The unfinished requests, other than polls, of which an attempt has lacked a descriptor.
+  // The unfinished requests, other than polls, that have failed to get a file descriptor.
   private final Set<Request> starved = new HashSet<>();
 
   void onLackOfDescriptors(Request request) {
@@ -26,10 +26,10 @@ final class Precedence {
   }
 
   /**
-   * True for a short poll while a request is starved, except in a recurring window. Without that
-   * window, continuous load would keep a waiter from ever learning of its grant. All polls share
-   * it, so that starved requests have the remaining time to themselves, however many waiters there
-   * are. The long polls of the oldest waiters are never postponed.
+   * Returns true for a short poll while another request lacks a file descriptor, except in a
+   * recurring window. Without the window, a waiter might never learn of its grant under continuous
+   * load. All polls share one window, so other requests get the remaining time however many waiters
+   * there are. The long polls of the oldest waiters are never postponed.
    */
   boolean postpones(Request request) {
     return !starved.isEmpty() && request.isPoll() && !request.isLongWait()

@@ -12,14 +12,14 @@ import java.util.concurrent.Future;
 import javax.net.ssl.SSLException;
 
 /**
- * Sends overlapping tries of a request until the cell answers one, or the scope ends. An overdue
- * try goes on: a slow answer may be the only one.
+ * Sends overlapping attempts of a request until the cell responds to one, or the scope ends. An
+ * overdue attempt isn't cancelled, because its slow response may be the only one.
  */
 final class Race {
-  // A caller that leaves sooner than this says nothing about the node.
+  // An attempt that its caller cancels sooner than this doesn't count as overdue.
   private static final long SHORTEST_PATIENCE_MS = 20;
   private static final int MAX_BEATS_BEHIND = 10;
-  private static final long LINGER_MS = 5000; // a try also keeps a retired Transport open
+  private static final long LINGER_MS = 5000; // a detached attempt may keep a Transport open
 
   private final Router router;
   private final Request request;
@@ -40,7 +40,7 @@ final class Race {
     beatMs = Pace.beatMs(request.ttlMs);
   }
 
-  /** The caller ends the scope, at the latest when it has the result. */
+  /** The caller must end the scope, at the latest when it has the result. */
   CompletableFuture<Answer> run(Scope scope) {
     scope.onEnd(() -> {
       timer.cancel(false);
@@ -48,7 +48,7 @@ final class Race {
       if (!result.isDone() && latest != null && latest.isUnderWay() && request.followsHint()) {
         router.hint.dropIfAt(latest.target);
       }
-      // Else callers with short deadlines would all begin at the same silent node.
+      // Report an unresponsive node, or all calls with short deadlines would start there.
       if (!result.isDone() && latest != null && !router.hasAnswerSince(latest)
           && Clock.nowMs() > latest.sentMs + latest.request.waitMs + SHORTEST_PATIENCE_MS) {
         reportOverdue();
@@ -70,12 +70,12 @@ final class Race {
     }
     reportOverdue();
     boolean isRetry = previous() != null;
-    // One lost batch has more changes than the budget has retries.
+    // The first retry after a batch is free, or one lost batch would exhaust the retry budget.
     if (!router.admits(request, isRetry && latest.carrier == null)) {
       beginAfter(Pace.jitter(beatMs));
       return;
     }
-    // A retry waits only briefly, because its answer pays for the next waiter's retry.
+    // A retry asks for a short wait, so that its response soon refills the retry budget.
     Try attempt = latest == null && request.followsHint() ? router.sendFirst(request)
         : router.connections.send(
             router.choose(previous()), isRetry ? request.withShortWait() : request);
@@ -97,14 +97,15 @@ final class Race {
     });
   }
 
-  /** The attempt that the next one retries, or null. A hinted attempt is an extra one. */
+  /** Returns the attempt that the next one retries, or null. A hinted attempt doesn't count. */
   private Try previous() {
     return latest == null || latest.isHinted ? null : latest;
   }
 
   /**
-   * Stands in for the header that a node of 0.5.0 doesn't send. It is best effort, because a proxy
-   * may not forward the route: without a status, the answer counts.
+   * Asks the address for its cell ID after a response without Holdfast-Cell, as from a node of
+   * 0.5.0. This is best effort: if a proxy doesn't forward the status route, the response is
+   * accepted.
    */
   private void askForOrigin(Try attempt, Answer answer) {
     Try status = Survey.askForStatus(router, attempt.target);
@@ -116,14 +117,14 @@ final class Race {
       if (flaw != null) {
         onFailure(attempt, new Answer.Foreign(flaw));
       } else if (error == Try.HUNG_UP || Transport.lacksDescriptors(error)) {
-        onFailure(attempt, error); // a shortage of descriptors must not skip the check
+        onFailure(attempt, error); // a lack of descriptors must not skip the cell check
       } else {
         onAnswer(attempt, new Answer(answer.fields(), answer.sentMs(), origin));
       }
     });
   }
 
-  /** Then the node is not at fault, and another try would only add work. */
+  /** True if this process's HTTP threads are behind, so another attempt would only add load. */
   private boolean isDelayedHere() {
     boolean isPending = latest != null && latest.isUnderWay();
     long sinceMs = latest == null ? beganMs : latest.sentMs + latest.request.waitMs;
@@ -167,7 +168,7 @@ final class Race {
     if (flaw != null) {
       onFailure(attempt, new Answer.Unusable(flaw));
     } else if (attempt.isHinted && doubts(answer.error())) {
-      onFailure(attempt, answer.error()); // the preferred target may still accept this client
+      onFailure(attempt, answer.error()); // the preferred address may still accept this client
     } else if (doubts(answer.error()) && takeChance()) {
       router.connections.closeIdle();
       onFailure(attempt, answer.error());
@@ -177,7 +178,7 @@ final class Race {
     }
   }
 
-  /** A refusal may be a stranger's, so each address and a balancer get some chances first. */
+  /** With cell:ID, a rejection may come from another cell, so allow a few more attempts. */
   private boolean takeChance() {
     return !router.named.isEmpty() && ++doubted <= router.targets().size() + 3;
   }
@@ -193,7 +194,7 @@ final class Race {
     }
     if (error == Batch.REFUSED) {
       if (attempt == latest) {
-        latest = null; // the node has not seen the change, so it begins again
+        latest = null; // the batch was rejected unprocessed, so start over
         begin();
       }
       return;
@@ -206,7 +207,7 @@ final class Race {
     if (attempt == latest) {
       beginAfter(attempt.isHinted ? 0 : Pace.pauseMs(pauses++, beatMs));
     }
-    // If TLS is refused and no target can be reached, waiting won't help.
+    // Fail at once if TLS was rejected and no address has responded, since retrying won't help.
     List<Throwable> all = router.targets().stream().map(failures::get).toList();
     if (request.failsOnTls
         && all.stream().noneMatch(each -> each == null || each instanceof Answer.Unusable)) {
@@ -215,7 +216,7 @@ final class Race {
     }
   }
 
-  /** A handshake that merely broke off is none. The JDK tells them apart only by their words. */
+  /** True for a rejected handshake, not an interrupted one. Only the message shows which. */
   private static boolean isTlsRefusal(Throwable error) {
     return error != null && (error instanceof CertificateException || isTlsRefusal(error.getCause())
         || error instanceof SSLException

@@ -8,7 +8,7 @@ import java.util.function.Function;
 
 /** The requests that read one name, and the blocking wait for their responses. */
 final class Reads {
-  // With more events than this to catch up on, an observer takes a new cursor instead.
+  // With more events than this to catch up on, an observer gets a new cursor instead.
   private static final int MAX_EVENTS = 16;
 
   private Reads() {}
@@ -21,7 +21,7 @@ final class Reads {
     return request;
   }
 
-  /** The response's revision is a cursor for events. A lock's own revision is not. */
+  /** Lists keys only for the revision, which is a valid event cursor, unlike a lock's own. */
   static Request cursor(String name) throws HoldfastException {
     return requiring("revision", get("/v1/keys?limit=1&prefix=" + encoded(name), Map.of()));
   }

@@ -4,9 +4,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
-/** One try that renews some leases. */
+/** One attempt to renew one or more leases. */
 final class Renewal {
-  // Behind a round robin any try may hang, so a lease with so little time left gets more of them.
+  // Within this many attempt timeouts of the lease's deadline, retry twice as fast.
   private static final int HURRY_WITHIN_BEATS = 4;
 
   final List<Lease> leases;
@@ -14,19 +14,19 @@ final class Renewal {
   final long beatMs;
   final Try attempt;
 
-  /** The earlier tries for its first lease. */
+  /** The number of earlier attempts for its first lease. */
   final int misses;
 
-  /** When it is overdue, or the pause after its failure ends. */
+  /** When the attempt becomes overdue, or the backoff after its failure ends. */
   long untilMs;
 
-  /** A probe is never current. It only dials, and finds out what an address takes. */
+  /** A probe is an extra attempt that connects or tests for batch support. It's never current. */
   boolean isProbe;
 
-  /** Then its pause delays only its own leases. */
+  /** True if the cell processed it, so that its backoff delays only its own leases. */
   boolean isAnswered;
 
-  private final List<Set<String>> tokens; // of each lease, when the try was sent
+  private final List<Set<String>> tokens; // each lease's tokens when the attempt was sent
 
   Renewal(Connections connections, Endpoint.Target target, List<Lease> leases, boolean isBatch) {
     this.leases = leases;
@@ -42,7 +42,7 @@ final class Renewal {
     untilMs = attempt.sentMs + (misses > 0 ? Pace.jitter(hurries ? beatMs / 2 : beatMs) : beatMs);
   }
 
-  /** Gives each lease its result. Returns the results that settle nothing. */
+  /** Applies each lease's result. Returns the results that neither renew nor end a lease. */
   List<Answer> apply(Answer answer) {
     List<Answer> results = isBatch ? answer.objects("results") : List.of(answer);
     for (int i = 0; i < results.size(); i++) {

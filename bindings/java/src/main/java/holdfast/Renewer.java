@@ -13,29 +13,29 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 
 /**
- * Renews all leases of a client, with one timer and a few connections of its own.
+ * Renews all leases of a client, with one timer and a few dedicated connections.
  *
- * <p>A renewal is current for one beat. After that it is overdue: it goes on, but its leases are
- * due again. Only current renewals are limited in number, because behind a balancer the tries that
- * hang at a silent node would fill any limit.
+ * <p>A renewal is one attempt for one or more leases. It is "current" until its timeout. After that
+ * it is overdue: it continues, but its leases are due again. Only current renewals are limited in
+ * number, because behind a load balancer the attempts at one hung node would exhaust any limit.
  */
 final class Renewer {
   private static final int MAX_BATCH = 1000;
-  private static final int MAX_BEAT_RATIO = 4; // a large batch may outlast a short lease's beat
-  // So many renewals may be current. While nothing is answered, more would only add handshakes.
+  private static final int MAX_BEAT_RATIO = 4; // a batch may be too slow for a short TTL
+  // Limits on current renewals. While the cell is unresponsive, more would only add handshakes.
   private static final Width USUAL_WIDTH = new Width(4, 64);
   private static final Width SILENT_WIDTH = new Width(1, 4);
-  // Timers stand still while the machine sleeps, so the renewer looks at the clock this often.
+  // Timers stop while the machine is suspended, so check the clock at least this often.
   private static final long LONGEST_SLEEP_MS = 250;
-  private static final long SHORTEST_SLEEP_MS = 5; // each tick reads all leases
-  // After a stall of this process, timers fire before the answers that came meanwhile are read.
+  private static final long SHORTEST_SLEEP_MS = 5; // each tick scans all leases
+  // After this process was paused, timers fire before pending responses have been read.
   private static final long STALL_MS = 50;
   private static final long CATCH_UP_MS = 20;
-  private static final long KEEP_ALIVE_MS = 30_000; // newer JDKs then close an idle connection
-  private static final int MAX_BEATS_BEHIND = 4; // a renewal has about ten
+  private static final long KEEP_ALIVE_MS = 30_000; // newer JDKs' idle timeout for connections
+  private static final int MAX_BEATS_BEHIND = 4; // of about ten until the lease's deadline
   private static final int WARN_AFTER_BEATS = 2;
   private static final int YIELD_DESCRIPTOR_AFTER_BEATS = 4;
-  private static final int RIGHT_OF_WAY_BEATS = 10; // or until a renewal is answered
+  private static final int RIGHT_OF_WAY_BEATS = 10; // or until a renewal succeeds
 
   private record Width(int batches, int singles) {}
 
@@ -44,11 +44,11 @@ final class Renewer {
   private final Connections connections;
   private final Set<Lease> leases = new LinkedHashSet<>();
   private final List<Lease> due = new ArrayList<>(); // the most urgent is last
-  private final List<Lease> nearlyDue = new ArrayList<>(); // they fill a batch up
+  private final List<Lease> nearlyDue = new ArrayList<>(); // added to batches that have room
   private final Set<Renewal> current = new HashSet<>();
   private final Set<Renewal> underWay = new HashSet<>();
   private final Map<Target, BatchSupport> support = new HashMap<>();
-  private Target connected; // it gave the last answer, and no try has missed there since
+  private Target connected; // the last address to respond, until it fails or is overdue
   private Width width = USUAL_WIDTH;
   private long sentAtMs = Long.MIN_VALUE;
   private long answeredAtMs = Long.MIN_VALUE;
@@ -67,7 +67,7 @@ final class Renewer {
   /** Renews the lease until it ends. */
   void add(Lease lease) {
     leases.add(lease);
-    // Later, the program may have no descriptor left for a connection.
+    // Open the renewer's connection now, while a file descriptor is still available.
     if (Clock.nowMs() >= sentAtMs + KEEP_ALIVE_MS) {
       probe(router.choose(null), lease, true);
     }
@@ -98,13 +98,13 @@ final class Renewer {
     if (leases.isEmpty() && underWay.isEmpty() && current.isEmpty()) {
       return;
     }
-    wakeBy(Long.MAX_VALUE); // first, so that a passing OutOfMemoryError doesn't end all renewals
+    wakeBy(Long.MAX_VALUE); // schedule first, so that renewals survive an OutOfMemoryError below
     wakeBy(isCatchingUp ? nowMs + CATCH_UP_MS : reviewRenewals(nowMs));
     wakeBy(reviewLeases(nowMs));
     startRenewals();
   }
 
-  /** Gives the time of the next review. */
+  /** Handles overdue renewals, cancels unneeded ones, and returns when to check again. */
   private long reviewRenewals(long nowMs) {
     for (Renewal renewal : List.copyOf(current)) {
       if (nowMs < renewal.untilMs) {
@@ -125,7 +125,7 @@ final class Renewer {
     return current.stream().mapToLong(renewal -> renewal.untilMs).min().orElse(Long.MAX_VALUE);
   }
 
-  /** Then another try would only add a handshake. */
+  /** True if this process's HTTP threads are behind, so a retry would only add a handshake. */
   private static boolean isDelayedHere(Renewal renewal, long nowMs) {
     Try attempt = renewal.attempt;
     return attempt.isUnderWay() && attempt.target.endpoint().usesTls() && Loop.RENEWALS.isBehind()
@@ -137,7 +137,7 @@ final class Renewer {
         && (renewal.isProbe ? answeredAtMs : lease.sentMs) <= renewal.attempt.sentMs);
   }
 
-  /** Gives the time of the next review. */
+  /** Rebuilds the queues of due and nearly due leases, and returns when to check again. */
   private long reviewLeases(long nowMs) {
     leases.removeIf(lease -> !lease.isAliveAt(nowMs));
     due.clear();
@@ -153,7 +153,7 @@ final class Renewer {
         (isDue ? due : nearlyDue).add(lease);
       }
     }
-    // Each try moves a lease back, so that slow or refused leases don't keep the others waiting.
+    // Each attempt lowers a lease's priority, so that failing leases don't delay the others.
     due.sort(Comparator.comparingLong(lease -> -lease.deadlineMs() - lease.misses * lease.beatMs));
     if (isLate) {
       log.overdue(router.lastFailure);
@@ -167,7 +167,7 @@ final class Renewer {
       long nowMs = Clock.nowMs();
       Target target = choose(first.renewal == null ? null : first.renewal.attempt);
       boolean isBatch = supportOf(target).takesBatches();
-      // A short lease can't wait for the beat of a long one.
+      // Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
       long young = current.stream()
           .filter(each -> !each.isAnswered && nowMs < each.attempt.sentMs + first.beatMs).count();
       if (young >= (isBatch ? width.batches : width.singles)) {
@@ -180,7 +180,7 @@ final class Renewer {
     }
   }
 
-  /** Other requests move the preferred address, but the renewer keeps a connection that works. */
+  /** Stays with the connected address, even if other requests change the preferred one. */
   private Target choose(Try previous) {
     boolean stays = connected != null && router.targets().contains(connected)
         && (previous == null || !previous.target.equals(connected));
@@ -304,7 +304,7 @@ final class Renewer {
     }
   }
 
-  /** The renewal stays current for the pause, so failures can't spin. */
+  /** Backs off after a failure. The renewal stays current meanwhile, which limits retries. */
   private void pause(Renewal renewal) {
     renewal.untilMs = Clock.nowMs() + Pace.pauseMs(renewal.misses, renewal.beatMs);
     wakeBy(renewal.untilMs);

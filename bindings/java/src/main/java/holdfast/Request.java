@@ -6,7 +6,7 @@ import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Function;
 
-/** A request, and how its tries are paced and judged. */
+/** A request, with the timeouts and checks that apply to its attempts. */
 final class Request {
   private static final String SESSION_PATH = "/v1/sessions/";
 
@@ -15,28 +15,28 @@ final class Request {
   final Map<String, ?> body;
   final long ttlMs;
 
-  /** For so long the node may keep the request on purpose. */
+  /** How long the node may hold the request open. */
   final long waitMs;
 
-  /** Says why an answer counts as none, or gives null. */
+  /** Returns an error message if a response is unusable, or else null. */
   Function<Answer, String> check = answer -> null;
 
-  /** Says why a response from the cell with this ID counts as none, or gives null. */
+  /** Returns an error message if responses from this cell ID are unusable, or else null. */
   Function<String, String> checkCell = id -> null;
 
-  /** It fails at once if TLS is refused, and no address can be reached. */
+  /** Whether to fail at once if TLS is rejected and no address responds. */
   boolean failsOnTls;
 
-  /** If a response has no Holdfast-Cell header, its address is asked for its cell. */
+  /** Whether to ask an address for its cell ID if its response has no Holdfast-Cell header. */
   boolean needsOrigin;
 
-  /** It begins an acquire or a release, so its first attempt may be hinted and batched. */
+  /** True for the first request of an acquire or release, which may be hinted and batched. */
   boolean beginsChange;
 
-  /** Only for a request that opens a session. It gets the answers that don't count. */
+  /** Receives the discarded responses. It is set only for a request that opens a session. */
   Consumer<Answer> unused;
 
-  /** If it is set and the caller has given up, it gets the first successful answer instead. */
+  /** If set, receives the first successful response after the caller has given up. */
   Consumer<Answer> late;
 
   Request(String method, String path, Map<String, ?> body, long ttlMs) {
@@ -52,7 +52,7 @@ final class Request {
     return method.equals("GET") && waitMs > 0 ? path + "&waitMs=" + waitMs : path;
   }
 
-  /** Renewals overlap, so a node may wait for a slow leader instead of giving up after 3 s. */
+  /** Renewal attempts overlap, so ask the node to wait 30 s for a slow leader instead of 3 s. */
   String[] headers() {
     return path.endsWith("/renew")
         ? new String[] {"Content-Type", "application/json", "Holdfast-Timeout-Ms", "30000"}
@@ -70,7 +70,7 @@ final class Request {
         "session", path.substring(SESSION_PATH.length(), slash), path.substring(slash + 1), body);
   }
 
-  /** A session's ID begins with the ID of its cell. */
+  /** Returns the cell IDs of the request's sessions. A session ID begins with its cell's ID. */
   List<String> cellsOfSessions() {
     List<?> ids = body.get("sessions") instanceof List<?> batch ? batch
         : body.get("changes") instanceof List<?> changes
@@ -80,7 +80,7 @@ final class Request {
     return ids.stream().map(id -> id.toString().split("-", 2)[0]).toList();
   }
 
-  /** True for the requests with which an observer or a queued acquire waits for news. */
+  /** True for an observer's or a queued acquire's poll for a change. */
   boolean isPoll() {
     return body.containsKey("waitMs") && !beginsChange;
   }

@@ -8,9 +8,9 @@ import java.util.Map;
 import java.util.Set;
 import java.util.function.Supplier;
 
-/** Learns from all tries of a client where the next one should go, and whether it may start. */
+/** Chooses the address of each attempt, and decides whether it may start yet. */
 final class Router {
-  // The retry budget. Each retry may need a handshake, and many of those delay the answers further.
+  // The retry budget, a token bucket. Each retry may need a handshake, which slows other requests.
   private static final int MAX_RETRIES = 32;
   private static final double RETRIES_PER_MS = 0.01;
   private static final int MAX_ORPHANS = 64;
@@ -18,9 +18,9 @@ final class Router {
   private static final int LONG_WAITS_IN_A_SHORTAGE = 8;
 
   final List<Endpoint> endpoints;
-  final String named; // by cell:ID, or empty
+  final String named; // the cell ID pinned with cell:ID, or empty
 
-  /** For all requests but the renewer's. */
+  /** The connection pool for all requests except the renewer's. */
   final Connections connections;
 
   final LeaderHint hint;
@@ -30,7 +30,7 @@ final class Router {
 
   final Precedence precedence = new Precedence();
 
-  /** The failure of the last try, unless an answer has come since. */
+  /** The last attempt's error, cleared by any response. */
   volatile Throwable lastFailure;
 
   private final Batcher batcher;
@@ -39,7 +39,7 @@ final class Router {
   private Target preferred;
   private long answeredAtMs = Long.MIN_VALUE;
   private boolean isSilent;
-  private boolean hasMetStranger; // since the last answer
+  private boolean hasMetStranger; // another cell may have responded since the last success
   private double retries = MAX_RETRIES;
   private long refilledAtMs;
   private long shortageUntilMs;
@@ -53,7 +53,7 @@ final class Router {
     batcher = new Batcher(connections);
   }
 
-  /** Says what is wrong with an id that lacks the first half of the named cell's, or gives null. */
+  /** Returns an error message unless the ID's first half matches the pinned cell's, or null. */
   String checkFamily(String id) {
     return id.startsWith(named.substring(0, named.length() / 2)) ? null
         : "a node belongs to cell " + id + ", but the endpoints name cell " + named;
@@ -70,7 +70,7 @@ final class Router {
     return endpoints.stream().flatMap(endpoint -> endpoint.targets().stream()).toList();
   }
 
-  /** The preferred target, or the next one if the previous try, which may be null, went there. */
+  /** Returns the preferred address, or the next one if `previous` (nullable) went there. */
   Target choose(Try previous) {
     List<Target> all = targets();
     int at = preferred == null ? 0 : Math.max(indexOf(preferred, all), 0);
@@ -78,7 +78,7 @@ final class Router {
     return all.get((movesOn ? at + 1 : at) % all.size());
   }
 
-  /** Sends a first attempt: to the leader if that is known, and for a change maybe in a batch. */
+  /** Sends a first attempt, to the leader hint if there is one. A change may be batched. */
   Try sendFirst(Request request) {
     Target usual = choose(null);
     Target leader = hint.target();
@@ -92,7 +92,7 @@ final class Router {
     return attempt;
   }
 
-  /** Charges the budget for a retry, and for every try while the cell is silent. */
+  /** Returns whether an attempt may start. In an outage, first attempts cost a retry too. */
   boolean admits(Request request, boolean isRetry) {
     long nowMs = Clock.nowMs();
     retries = Math.min(retries + (nowMs - refilledAtMs) * RETRIES_PER_MS, MAX_RETRIES);
@@ -105,7 +105,7 @@ final class Router {
     return true;
   }
 
-  /** Leaves all descriptors to the renewer for a while. Polls would take each that comes free. */
+  /** Pauses all requests except renewals, so that the renewer can get a file descriptor. */
   void giveWay(long ms) {
     givesWayUntilMs = Clock.nowMs() + ms;
     connections.hangUp(each -> true);
@@ -133,7 +133,7 @@ final class Router {
     return answeredAtMs > attempt.sentMs;
   }
 
-  /** A node that refuses, or that only answers a read, may be of no use for renewals. */
+  /** Records a response. Only an address that has renewed a lease becomes the preferred one. */
   void onAnswer(Try attempt, boolean hasRenewed) {
     if (!attempt.isHinted) {
       answeredAtMs = Clock.nowMs();
@@ -145,17 +145,17 @@ final class Router {
     isSilent = false;
     hasMetStranger = false;
     lastFailure = null;
-    retries += attempt.hasMissed ? 0 : 1; // else slow answers would each bring a handshake
+    retries += attempt.hasMissed ? 0 : 1; // only timely responses earn a retry
   }
 
   void onOverdue(Try attempt, Connections pool) {
     if (attempt.isHinted) {
-      attempt.miss(); // it says nothing about the preferred target
+      attempt.miss(); // it says nothing about the preferred address
       return;
     }
     isSilent |= !hasAnswerSince(attempt);
     pool.dialAnewAfter(attempt);
-    // An address that has answered since is only slow, and another one would cost handshakes.
+    // An address that has renewed a lease since is only slow. Switching would cost handshakes.
     if (renewedAtMs.getOrDefault(attempt.target, Long.MIN_VALUE) <= attempt.sentMs) {
       moveOn(attempt);
     }
@@ -171,15 +171,15 @@ final class Router {
       return;
     }
     if (error instanceof Answer.Foreign || mayBeStranger(attempt, error)) {
-      pool.closeIdle(); // a balancer may give a new connection to another node
+      pool.closeIdle(); // a load balancer may route a new connection to another node
     }
     if (mayBeStranger(attempt, error)) {
       hasMetStranger = true;
       lastFailure = error;
     }
-    lastFailure = hasMetStranger ? lastFailure : error; // it says more
+    lastFailure = hasMetStranger ? lastFailure : error; // a wrong-cell error explains more
     if (Transport.lacksDescriptors(error)) {
-      // Waiters give way to renewals. They keep their places in the cell's queues.
+      // Free descriptors for renewals. Waiters keep their places in the cell's queues.
       shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;
       connections.hangUp(each -> each.hasMissed || each.request.isLongWait());
       connections.closeIdle();
@@ -188,7 +188,7 @@ final class Router {
     }
   }
 
-  /** Lets a try outlast its request. */
+  /** Lets an attempt continue after its request. Above the limit, cancels the oldest one. */
   void keepOrphan(Try attempt) {
     orphans.add(attempt);
     attempt.scope.onEnd(() -> orphans.remove(attempt));
@@ -204,7 +204,7 @@ final class Router {
     }
   }
 
-  /** A try that began before its name was resolved went to the first address. */
+  /** An attempt that began before its host name was resolved went to the first address. */
   private static int indexOf(Target target, List<Target> all) {
     return all.indexOf(target.address().isEmpty() ? target.endpoint().targets().get(0) : target);
   }

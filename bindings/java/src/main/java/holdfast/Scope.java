@@ -9,7 +9,7 @@ import java.util.concurrent.Future;
 import java.util.function.Function;
 import java.util.function.Supplier;
 
-/** Cancels work, which then fails with the scope's reason. It ends with any of its parents. */
+/** A cancellation scope. It ends with any parent. Its work then fails with its reason. */
 final class Scope {
   private static final Throwable DONE = new CancellationException("the work has ended");
 
@@ -22,7 +22,7 @@ final class Scope {
     }
   }
 
-  /** Null until it ends. Any thread may ask. */
+  /** Returns why the scope ended, or null. Any thread may call this. */
   Throwable reason() {
     return reason;
   }
@@ -51,7 +51,7 @@ final class Scope {
     return () -> listeners.remove(listener);
   }
 
-  /** Ends the scope when the work has ended. */
+  /** Runs the work in this scope, and ends the scope when the work completes. */
   <T> CompletableFuture<T> run(Function<Scope, CompletableFuture<T>> work) {
     return work.apply(this).whenComplete((result, error) -> end(DONE));
   }

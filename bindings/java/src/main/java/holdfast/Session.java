@@ -7,12 +7,12 @@ import java.util.Map;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 
-/** The numbered changes of one lease. The caller makes one at a time. */
+/** Sends one lease's acquires and releases, with sequence numbers. Callers send one at a time. */
 final class Session {
   private static final long LONGEST_WAIT_MS = 5000;
-  private static final long POLL_EVERY_MS = 1000; // for a waiter that may keep no connection
+  private static final long POLL_EVERY_MS = 1000; // for a waiter that can't long-poll
 
-  /** What an acquire asks for, and until when. */
+  /** The body and the deadline of an acquire. */
   static final class Wish {
     final Map<String, Object> body;
     final long untilMs;
@@ -34,15 +34,15 @@ final class Session {
   }
 
   /**
-   * Repeats its request while that is queued. Gives no holds if it still is at the wish's end. The
-   * outcome is unknown then, and after any error but the cell's refusal.
+   * Sends the acquire, and polls while it is queued. Returns no holds if it is still queued at its
+   * deadline. The outcome is then unknown, as it is after any error other than a rejection.
    */
   CompletableFuture<List<Hold>> acquire(Wish wish, Scope scope) {
     var body = new HashMap<>(wish.body);
     body.put("seq", ++seq);
     var result = new CompletableFuture<List<Hold>>();
     router.waiters.add(wish);
-    body.put("waitMs", Pace.SHORT_WAIT_MS); // so that a silent node doesn't delay a free lock
+    body.put("waitMs", Pace.SHORT_WAIT_MS); // so that a hung node is detected quickly
     pollAfter(lease.beginChange("/acquire", body, scope), wish, body, scope, result);
     return result.whenComplete((holds, error) -> router.waiters.remove(wish));
   }
@@ -57,8 +57,8 @@ final class Session {
   }
 
   /**
-   * Ends the wait of an abandoned acquire, and gives back what that was granted meanwhile. It also
-   * works after the lease's deadline.
+   * Cancels an abandoned acquire at the cell, and releases anything that it was granted meanwhile.
+   * It also works after the lease's deadline.
    */
   CompletableFuture<Answer> withdraw(Scope scope) {
     return change("/cancel", Map.of("seq", ++seq), scope).thenCompose(answer -> {
@@ -94,7 +94,7 @@ final class Session {
         granted.forEach(hold -> lease.tokens.add(hold.token()));
         result.complete(granted);
       } else if (router.mayWaitLong(wish)) {
-        // The poll goes to the preferred target, which may be unresponsive if the leader responded.
+        // Poll briefly after a hinted response: the preferred address may be unresponsive.
         long longestMs = answer.isHinted()
             ? Pace.SHORT_WAIT_MS : Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
         poll(wish, body, Math.min(leftMs, longestMs), scope, result);

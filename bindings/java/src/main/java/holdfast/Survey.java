@@ -7,14 +7,14 @@ import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Asks every address for its cell, before a client takes its first lock. Two cells would grant the
- * same locks, so a client that sees two uses neither.
+ * Asks every address for its cell ID before the client's first lock. Two cells could grant the same
+ * lock, so a client that finds two uses neither.
  */
 final class Survey {
-  // For so long a silent endpoint delays the first lock.
+  // Upper bounds on how long an unresponsive address delays the client's first lock.
   private static final long WITHIN_MS = 3000;
-  private static final long WITH_MEMBERS_MS = 1000; // the cell has a member for each address
-  private static final long AFTER_A_MAJORITY_MS = 250; // most addresses show this cell
+  private static final long WITH_MEMBERS_MS = 1000; // if the cell has a member for each address
+  private static final long AFTER_A_MAJORITY_MS = 250; // once most addresses report this cell
   private static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
 
   private final String id;
@@ -28,7 +28,7 @@ final class Survey {
     targets = router.targets();
   }
 
-  /** Fails if it finds another cell. */
+  /** Runs a survey. The future fails if an address reports a cell other than this one. */
   static CompletableFuture<Void> run(Cell cell, String id) {
     var lookups = CompletableFuture.allOf(cell.router.endpoints.stream()
         .map(each -> each.resolved).toArray(CompletableFuture<?>[]::new));
@@ -38,7 +38,7 @@ final class Survey {
             done -> cell.within(WITHIN_MS, cell.scope).run(new Survey(id, cell.router)::askAll));
   }
 
-  /** Asks one address for its status, with a time limit that doesn't count as a hang-up. */
+  /** Asks one address for its status. A timeout is reported as a failure, not as HUNG_UP. */
   static Try askForStatus(Router router, Endpoint.Target target) {
     Try attempt = router.connections.send(target, STATUS);
     attempt.scope.endAfter(WITHIN_MS, CancellationException::new);

@@ -7,17 +7,16 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.regex.Pattern;
 
-/** What the package needs to know about its process. */
+/** Describes this process, as the owner that other clients see for its locks. */
 final class ThisProcess {
-  private static final int MAX_CODE_POINTS = 64; // the cell takes 256 bytes
+  private static final int MAX_CODE_POINTS = 64; // the cell's limit is 256 bytes
 
-  /** The owner of every session. */
   static final Map<String, Object> OWNER = Map.of("pid", ProcessHandle.current().pid(),
       "host", fitted(host()), "program", fitted(program()), "user", fitted(user()));
 
   private ThisProcess() {}
 
-  /** InetAddress would ask DNS for it. */
+  /** Reads the host name without InetAddress, which would query DNS. */
   private static String host() {
     return find("/proc/sys/kernel/hostname", "(.+)")
         .orElse(System.getenv().getOrDefault("HOSTNAME", "unknown"));

@@ -31,7 +31,7 @@ final class Threads {
     try {
       Thread probe = daemons("holdfast-probe").newThread(() -> { });
       probe.start();
-      probe.join(); // it may have taken the last free slot
+      probe.join(); // the probe itself may be using the last available thread
     } catch (OutOfMemoryError noThread) {
       return false;
     } catch (InterruptedException interrupted) {

@@ -21,13 +21,13 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLParameters;
 
 /**
- * One HTTP client of the JDK, used without the common pool, which the program may keep busy.
+ * Wraps one JDK HttpClient, and avoids the common pool, which the application may keep busy.
  *
  * <p>The future of sendAsync() completes in that pool, whatever executor the client has. So the
- * response comes from the body handler, and a failure from a thread that calls send(). Long waits
+ * response comes from the body handler, and a failure from a thread that calls send(). Long polls
  * and large bursts can't have a thread each, nor can requests at the thread limit, so their
- * failures do pass the common pool. Until then such a failure looks like silence, which the caller
- * handles anyway.
+ * failures do go through the common pool. If that delays one, the attempt just becomes overdue,
+ * which the caller handles anyway.
  */
 final class Transport {
   private static final int MAX_THREADS = 16;
@@ -35,8 +35,8 @@ final class Transport {
       Pattern.compile("[0-9a-f]{16}").asMatchPredicate();
 
   static {
-    // Since JDK 26, an HttpClient reads its responses on a virtual thread, which the program's own
-    // can starve. The JDK reads this property once, when the first client is built.
+    // Since JDK 26, an HttpClient reads its responses on a virtual thread, which other virtual
+    // threads can starve. The JDK reads this property once, when the first client is built.
     if (Runtime.version().feature() >= 26) {
       System.getProperties()
           .putIfAbsent("jdk.internal.httpclient.tcp.selector.useVirtualThreads", "never");
@@ -50,10 +50,10 @@ final class Transport {
   record Response(int status, String cell, String leader, String body) {}
 
   private final SSLContext context;
-  private final NamedContext named; // or null
+  private final NamedContext named; // null unless certificates are checked against a host name
   private final HttpClient http;
   private final Thread selector;
-  private final Map<String, Integer> idle = new HashMap<>(); // by address; some may be closed
+  private final Map<String, Integer> idle = new HashMap<>(); // idle connections, estimated
   private int underWay;
   private int threads;
   private boolean isRetired;
@@ -78,13 +78,13 @@ final class Transport {
     selector = http instanceof AutoCloseable ? null : selectorOf(http);
   }
 
-  /** The JDK throws these two if it can't open a socket or a selector. Its words are translated. */
+  /** True for the errors of a failed socket or selector open. Their messages are localized. */
   static boolean lacksDescriptors(Throwable error) {
     return error != null && (error instanceof InternalError || error instanceof UncheckedIOException
         || lacksDescriptors(error.getCause()));
   }
 
-  /** The end of the scope hangs up. The future completes on any thread. */
+  /** Sends a request, which the scope's end cancels. Any thread may complete the future. */
   CompletableFuture<Response> send(HttpRequest message, boolean isLongWait, Scope scope) {
     var response = new CompletableFuture<Response>();
     boolean hasThread = !isLongWait && threads < MAX_THREADS;
@@ -107,7 +107,7 @@ final class Transport {
     return response;
   }
 
-  /** A connection keeps the certificates that it began with, on both sides. */
+  /** True if the TLS context was reloaded, or a node's certificate failed the name check. */
   boolean isOutdated(SSLContext current) {
     return context != current || named != null && named.refusal() != null;
   }
@@ -116,7 +116,7 @@ final class Transport {
     return !idle.isEmpty();
   }
 
-  /** Closes the client once its requests have ended. The JDK can't close single connections. */
+  /** Closes the client once its requests finish. The JDK can't close individual connections. */
   void retire() {
     isRetired = true;
     closeIfDone();
@@ -131,7 +131,7 @@ final class Transport {
         response.completeExceptionally(error);
       }
     }, null);
-    // Not from the loop: on a busy machine, starting many threads would delay the renewer.
+    // Start the thread off the loop: on a busy machine, many starts would delay the renewer.
     http.executor().orElseThrow().execute(() -> {
       if (!Threads.tryRun(call) && !call.isCancelled()) {
         Future<?> fallback = noThread(message, response);
@@ -159,7 +159,7 @@ final class Transport {
       var body = BodyHandlers.ofString().apply(head);
       String cell = head.headers().firstValue("Holdfast-Cell").filter(IS_CELL_ID).orElse("");
       String leader = head.headers().firstValue("Holdfast-Leader").orElse("");
-      // This precedes the future of sendAsync(), which fails if it can't start a thread.
+      // Complete here, because the future of sendAsync() fails if it can't start a thread.
       return BodySubscribers.mapping(body,
           text -> response.complete(new Response(head.statusCode(), cell, leader, text)));
     };
@@ -172,10 +172,10 @@ final class Transport {
     if (http instanceof AutoCloseable closeable) {
       Loop.BLOCKING.execute(() -> {
         try {
-          Thread.currentThread().interrupt(); // then close() doesn't wait for cancelled requests
+          Thread.currentThread().interrupt(); // so close() doesn't wait for cancelled requests
           closeable.close();
         } catch (Exception error) {
-          // The collector ends it then.
+          // The garbage collector will close the client instead.
         }
       });
     } else if (selector != null) {
@@ -184,8 +184,8 @@ final class Transport {
   }
 
   /**
-   * Before Java 21 a client has no close(), but an interrupt of its thread does the same. If that
-   * thread isn't found, the client keeps its descriptors until it is collected.
+   * Finds the client's selector thread. Before Java 21 there is no close(), but interrupting that
+   * thread has the same effect. If it isn't found, descriptors stay open until collection.
    */
   private static Thread selectorOf(HttpClient http) {
     String name = http.toString().replaceFirst(".*\\((\\d+)\\)$", "HttpClient-$1-SelectorManager");

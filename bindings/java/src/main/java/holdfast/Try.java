@@ -5,26 +5,26 @@ import java.util.concurrent.CompletableFuture;
 
 /** One HTTP request to one address, or one change of a batch. */
 final class Try {
-  /** The failure of a try that the client has ended. It says nothing about the node. */
+  /** The failure of an attempt that the client itself has cancelled. The node may be healthy. */
   static final Throwable HUNG_UP = new IOException("no response");
 
   final Endpoint.Target target;
   final Request request;
   final long sentMs = Clock.nowMs();
 
-  /** Completes on the loop, and never within the call that sends the try or hangs it up. */
+  /** Completes on the loop, but never within the call that sends or cancels the attempt. */
   final CompletableFuture<Answer> answer = new CompletableFuture<>();
 
-  /** Ends with the try. */
+  /** Ends when the attempt finishes or is cancelled. */
   final Scope scope = new Scope();
 
-  /** It is overdue, or has failed. */
+  /** True once the attempt is overdue or has failed. */
   boolean hasMissed;
 
-  /** It goes to the leader instead of the preferred target. */
+  /** True if the attempt goes to the leader hint instead of the preferred address. */
   boolean isHinted;
 
-  /** The request of its batch, or null. */
+  /** The batch request that carries this attempt, or null. */
   Try carrier;
 
   Try(Endpoint.Target target, Request request) {

@@ -6,7 +6,7 @@ import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
-/** A semaphore that blocks no thread: first come, first served. */
+/** A first-come, first-served semaphore that blocks no thread. */
 final class Turns {
   private final Queue<CompletableFuture<Void>> waiting = new ArrayDeque<>();
   private int free;
@@ -19,7 +19,7 @@ final class Turns {
     return run(scope, 0, work);
   }
 
-  /** Work that takes longer goes on without its turn. 0 is no limit. */
+  /** Runs the work with a permit, which is released after longestMs at most. 0 means no limit. */
   <T> CompletableFuture<T> run(Scope scope, long longestMs, Supplier<CompletableFuture<T>> work) {
     var turn = new CompletableFuture<Void>();
     if (free > 0) {
@@ -38,7 +38,7 @@ final class Turns {
       if (longestMs > 0) {
         held.endAfter(longestMs, CancellationException::new);
       }
-      // Not at once: a long queue of work that fails at once would overflow the stack.
+      // Release in a later task: a long queue of work that fails at once would overflow the stack.
       held.onEnd(() -> Loop.MAIN.execute(this::give));
       return held.run(own -> work.get());
     });

@@ -5,11 +5,11 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 
 /**
- * Threads for HTTP clients, which know when they are behind. A cold JVM with little CPU needs
- * seconds for a handshake. Retries would add more handshakes, until none ends in time.
+ * An executor for HTTP clients that detects when it is behind. A cold JVM with little CPU needs
+ * seconds for a handshake. Retries would add more handshakes, until none finishes in time.
  */
 final class Workers implements Executor {
-  /** A task that takes longer is slow. */
+  /** A task that takes longer than this, including queueing, puts the executor behind. */
   static final long SLOW_MS = 100;
 
   private final Executor threads;
@@ -30,7 +30,7 @@ final class Workers implements Executor {
       } finally {
         long nowMs = Clock.awakeMs();
         if (nowMs > pendingSinceMs.remove(key) + SLOW_MS) {
-          behindUntilMs = nowMs + 2 * SLOW_MS; // until the next task can prove slow too
+          behindUntilMs = nowMs + 2 * SLOW_MS; // long enough for the next task to prove slow too
         }
       }
     });

@@ -1,9 +1,9 @@
 /**
- * Locks and elections from a Holdfast cell, over its HTTP API. Begin with {@link holdfast.Client}.
+ * Locks and elections from a Holdfast cell, over its HTTP API. Start with {@link holdfast.Client}.
  *
- * <p>The layers, from the top: a Client gives each hold a Session of its own. A Session makes the
- * changes of one Lease, which keeps the deadline. One Renewer renews all leases. For any other
- * request, a Race sends overlapping tries until the Cell answers one. The Router chooses the
- * address of each Try, and Connections sends it. All of them run on one thread, the Loop.
+ * <p>Internally, a Client uses a separate Session for each grant. A Session sends the requests of
+ * one Lease, which tracks the deadline. One Renewer renews all leases. For any other request, a
+ * Race sends overlapping attempts until the cell responds. The Router chooses the address of each
+ * Try, and Connections sends it. All of them run on one thread, the Loop.
  */
 package holdfast;
