@@ -3,14 +3,12 @@
 // A program creates one [Client] and shares it. [Client.Lock] returns a [Grant], whose context is
 // cancelled when the lock is lost:
 //
-// g, err := c.Lock(ctx, "ledger")
-//
+//	g, err := c.Lock(ctx, "ledger")
 //	if err != nil {
 //		return err
 //	}
-//
-// defer g.Release()
-// return write(g.Context(), g.Token())
+//	defer g.Release()
+//	return write(g.Context(), g.Token())
 //
 // For leader election, [Client.Lead] runs a function whenever the caller is the leader.
 // [Client.Leader] returns the current leader, and [Client.Observe] follows its changes.
