@@ -44,8 +44,8 @@ type batch struct {
 }
 
 type member struct {
-	race *race
-	try  *raceTry
+	race    *race
+	attempt *attempt
 }
 
 func newBatcher(c *cell) *batcher {
@@ -54,7 +54,7 @@ func newBatcher(c *cell) *batcher {
 
 // admit counts a first attempt as in flight, until race.leaveFlight. It returns true if a batch
 // will carry the attempt, and false if the race must send it alone.
-func (b *batcher) admit(r *race, t *raceTry) bool {
+func (b *batcher) admit(r *race, t *attempt) bool {
 	if b.inFlight.Add(1) <= batchFrom {
 		return false
 	}
@@ -68,7 +68,7 @@ func (b *batcher) admit(r *race, t *raceTry) bool {
 	}
 	if next == nil || len(next.members) == maxChanges || len(next.items)+len(item) > maxChangesBytes {
 		next = &batch{}
-		next.ctx, next.cancel = context.WithTimeout(b.cell.ctx, tryWithin)
+		next.ctx, next.cancel = context.WithTimeout(b.cell.ctx, longestAttempt)
 		b.pending[t.target] = next
 		go b.send(t.target, next)
 	}
@@ -108,7 +108,7 @@ func (b *batch) add(m member, item []byte) {
 	}
 	b.members, b.items = append(b.members, m), append(b.items, item...)
 	b.wanted.Add(1)
-	m.try.hangUp = func() { // one member must not cancel the request for the others
+	m.attempt.hangUp = func() { // one member must not cancel the request for the others
 		if b.wanted.Add(-1) == 0 {
 			b.cancel()
 		}
@@ -133,11 +133,11 @@ func (b *batcher) send(to target, full *batch) {
 	b.mutex.Unlock()
 
 	if only := full.members[0]; len(full.members) == 1 {
-		only.race.send(full.ctx, only.try)
+		only.race.send(full.ctx, only.attempt)
 		return
 	}
 	for _, m := range full.members {
-		m.try.isBatched.Store(true)
+		m.attempt.isBatched.Store(true)
 	}
 	for i, got := range b.exchange(to, full) {
 		full.members[i].race.deliver(got)
@@ -147,9 +147,9 @@ func (b *batcher) send(to target, full *batch) {
 // exchange sends a batch, and returns the outcome of each member.
 func (b *batcher) exchange(to target, full *batch) []outcome {
 	c := b.cell
-	whole := &raceTry{target: to, overdueAt: full.members[0].try.overdueAt, hangUp: full.cancel}
+	whole := &attempt{target: to, overdueAt: full.members[0].attempt.overdueAt, hangUp: full.cancel}
 	body := encoded(`{"changes":[` + string(full.items) + `]}`)
-	leave := c.descriptors.enter(&c.descriptors.tries, whole)
+	leave := c.descriptors.enter(&c.descriptors.attempts, whole)
 	got, err := c.pool.fetch(full.ctx, to,
 		request{method: http.MethodPost, path: changesPath, body: body})
 	leave()
@@ -165,7 +165,7 @@ func (b *batcher) exchange(to target, full *batch) []outcome {
 	}
 	outcomes := make([]outcome, len(full.members))
 	for i, m := range full.members {
-		outcomes[i] = outcome{try: m.try, err: err, hungUp: isHungUp(full.ctx)}
+		outcomes[i] = outcome{attempt: m.attempt, err: err, hungUp: isHungUp(full.ctx)}
 		if err == nil {
 			outcomes[i].answer, outcomes[i].err = c.pool.read(to, m.race.request, results[i])
 		}

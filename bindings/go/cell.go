@@ -58,9 +58,9 @@ type request struct {
 	// sent to the leader hint, and may be batched.
 	session string
 
-	acceptsAnyCell bool // the Holdfast-Cell header isn't checked
-	needsOrigin    bool // without that header, ask the address for its cell ID
-	leavesNoOrphan bool // all attempts are cancelled when the request returns
+	acceptsAnyCell  bool // the Holdfast-Cell header isn't checked
+	needsOrigin     bool // without that header, ask the address for its cell ID
+	cancelsAttempts bool // all attempts are cancelled when the request returns
 }
 
 func (r request) opensSession() bool { return r.unused != nil }
@@ -183,7 +183,7 @@ func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 
 func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	c.hint.drop(t)
-	if isForeign(err) || c.mayBeStranger(err) {
+	if isForeign(err) || c.mayBeOtherCell(err) {
 		p.closeIdle() // a load balancer may route a new connection to another node
 	}
 	if isOutOfDescriptors(err) {
@@ -194,7 +194,7 @@ func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.mayBeStranger(err) || !c.mayBeStranger(c.failure) { // a wrong-cell error explains more
+	if c.mayBeOtherCell(err) || !c.mayBeOtherCell(c.failure) { // a wrong-cell error explains more
 		c.failure = err
 	}
 }
@@ -211,7 +211,7 @@ func (c *cell) ask(ctx, other context.Context, r request) (*answer, error) {
 	case <-other.Done():
 		return nil, because(other.Err(), c.lastFailure())
 	}
-	overdue := time.AfterFunc(beat(r.ttl), func() { <-c.starts })
+	overdue := time.AfterFunc(attemptTimeout(r.ttl), func() { <-c.starts })
 	defer func() {
 		if overdue.Stop() {
 			<-c.starts

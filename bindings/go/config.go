@@ -123,7 +123,7 @@ func (c *credentials) read() (err error) {
 		if err != nil {
 			return fmt.Errorf("%s and %s: %w", c.files[1], c.files[2], err)
 		}
-		if c.config != nil && worth(pair) < worth(c.config.Certificates[0]) {
+		if c.config != nil && validityRank(pair) < validityRank(c.config.Certificates[0]) {
 			return nil // keep the old certificate if its dates are better: the issuer's clock may be ahead
 		}
 		config.Certificates = []tls.Certificate{pair}
@@ -132,9 +132,9 @@ func (c *credentials) read() (err error) {
 	return nil
 }
 
-// worth is 0 for a chain that isn't valid yet, 1 if it has expired, and 2 if it is valid. An
+// validityRank is 0 for a chain that isn't valid yet, 1 if it has expired, and 2 if it is valid. An
 // expired certificate can still renew leases (A11).
-func worth(chain tls.Certificate) int {
+func validityRank(chain tls.Certificate) int {
 	result := 2
 	for i, der := range chain.Certificate {
 		if cert, err := x509.ParseCertificate(der); err == nil && time.Now().Before(cert.NotBefore) {

@@ -13,8 +13,8 @@ import (
 const (
 	shortageLasts        = time.Minute
 	longPollsInAShortage = 8
-	maxOrphans           = 64
-	rightOfWayBeats      = 10 // or until a renewal succeeds
+	maxDetached          = 64
+	yieldForTimeouts     = 10 // or until a renewal succeeds
 
 	// While another request lacks a descriptor, polls run only in one pollWindow per pollCycle.
 	pollCycle  = 6 * time.Second
@@ -23,12 +23,12 @@ const (
 
 // descriptors tracks the connections that can be closed when file descriptors run out.
 type descriptors struct {
-	mutex      sync.Mutex
-	tries      list.List // the *raceTry of each attempt in flight
-	orphans    []*raceTry
-	waiters    list.List // each waiting *Session and *observer, oldest first
-	shortUntil time.Duration
-	quietUntil time.Duration
+	mutex       sync.Mutex
+	attempts    list.List // the *attempt of each attempt in flight
+	detached    []*attempt
+	waiters     list.List // each waiting *Session and *observer, oldest first
+	shortUntil  time.Duration
+	yieldsUntil time.Duration
 
 	starved atomic.Int32 // how many requests lack a descriptor: see race.setStarved
 }
@@ -48,13 +48,13 @@ func (d *descriptors) enter(into *list.List, value any) (leave func()) {
 	}
 }
 
-// addOrphan lets an attempt continue after its race. Above the limit, it cancels the oldest one.
-func (d *descriptors) addOrphan(t *raceTry) {
+// keepDetached lets an attempt continue after its race. Above the limit, it cancels the oldest one.
+func (d *descriptors) keepDetached(t *attempt) {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
-	if d.orphans = append(d.orphans, t); len(d.orphans) > maxOrphans {
-		d.orphans[0].hangUp()
-		d.orphans = d.orphans[1:]
+	if d.detached = append(d.detached, t); len(d.detached) > maxDetached {
+		d.detached[0].hangUp()
+		d.detached = d.detached[1:]
 	}
 }
 
@@ -64,20 +64,20 @@ func (d *descriptors) beginShortage() {
 	defer d.mutex.Unlock()
 	at := now()
 	d.shortUntil = at + shortageLasts
-	for each := d.tries.Front(); each != nil; each = each.Next() {
-		if t := each.Value.(*raceTry); t.wait > shortWait || at >= t.overdueAt {
+	for each := d.attempts.Front(); each != nil; each = each.Next() {
+		if t := each.Value.(*attempt); t.wait > shortWait || at >= t.overdueAt {
 			t.hangUp()
 		}
 	}
 }
 
-// giveWay pauses all requests except renewals, so that the renewer can get a file descriptor.
-func (d *descriptors) giveWay(until time.Duration) {
+// yieldToRenewer pauses all requests except renewals, so that the renewer gets a file descriptor.
+func (d *descriptors) yieldToRenewer(until time.Duration) {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
-	d.quietUntil = until
-	for each := d.tries.Front(); each != nil; each = each.Next() {
-		each.Value.(*raceTry).hangUp()
+	d.yieldsUntil = until
+	for each := d.attempts.Front(); each != nil; each = each.Next() {
+		each.Value.(*attempt).hangUp()
 	}
 }
 
@@ -87,10 +87,10 @@ func (d *descriptors) isShort() bool {
 	return now() < d.shortUntil
 }
 
-func (d *descriptors) isGivingWay() bool {
+func (d *descriptors) isYielding() bool {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
-	return d.quietUntil != 0 && now() < d.quietUntil
+	return d.yieldsUntil != 0 && now() < d.yieldsUntil
 }
 
 // postponesPolls returns true while another request lacks a file descriptor, except in a recurring
@@ -100,10 +100,10 @@ func (d *descriptors) postponesPolls() bool {
 	return d.starved.Load() > 0 && now()%pollCycle >= pollWindow
 }
 
-func (d *descriptors) stopGivingWay() {
+func (d *descriptors) stopYielding() {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
-	d.quietUntil = 0
+	d.yieldsUntil = 0
 }
 
 // nextWait returns how long the node may hold the waiter's next poll open. While descriptors are

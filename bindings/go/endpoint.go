@@ -152,5 +152,5 @@ func (e *endpoint) dial(ctx context.Context, network, address string) (net.Conn,
 	if e.socket != "" {
 		network, address = "unix", e.socket
 	}
-	return (&net.Dialer{Timeout: tryWithin}).DialContext(ctx, network, address)
+	return (&net.Dialer{Timeout: longestAttempt}).DialContext(ctx, network, address)
 }

@@ -55,7 +55,7 @@ func (o *observer) run(ctx context.Context) error {
 		case err == nil:
 			sleep(ctx, began+shortWait-now())
 		case hasCode(err, "compacted"):
-			sleep(ctx, began+beat(defaultTTL)-now())
+			sleep(ctx, began+attemptTimeout(defaultTTL)-now())
 		default:
 			return err
 		}
@@ -144,7 +144,7 @@ func (o *observer) report(ctx context.Context) error {
 
 // ask retries a read until the client's own cell responds. It returns a rejection as an error.
 func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
-	r.needsOrigin, r.leavesNoOrphan = true, true
+	r.needsOrigin, r.cancelsAttempts = true, true
 	// Before the first report, a TLS error suggests misconfiguration. Later it counts as an outage.
 	r.givesUp = !o.hasReported
 	c := o.client.cell

@@ -13,18 +13,19 @@ const (
 	retryEvery = 100 * time.Millisecond
 )
 
-// beat returns how long an attempt may go without a response before it is overdue.
-func beat(ttl time.Duration) time.Duration { return shorter(ttl/20, time.Second) }
+// attemptTimeout returns how long an attempt may go without a response before it is overdue.
+func attemptTimeout(ttl time.Duration) time.Duration { return shorter(ttl/20, time.Second) }
 
-// firstBeat returns the timeout of a request's first attempt. With a leader hint it is at least 500
-// ms, or a short TTL would make every commit of a distant cell overdue, and drop the hint. Without
-// a hint, the attempt may have reached a hung follower, so the retry must not be delayed.
-func firstBeat(ttl time.Duration, hasHint bool) time.Duration {
+// firstAttemptTimeout returns the timeout of a request's first attempt. With a leader hint it is at
+// least 500 ms, or a short TTL would make every commit of a distant cell overdue, and drop the
+// hint. Without a hint, the attempt may have reached a hung follower, so the retry must not be
+// delayed.
+func firstAttemptTimeout(ttl time.Duration, hasHint bool) time.Duration {
 	const shortest = 500 * time.Millisecond
-	if hasHint && beat(ttl) < shortest {
+	if hasHint && attemptTimeout(ttl) < shortest {
 		return shortest
 	}
-	return beat(ttl)
+	return attemptTimeout(ttl)
 }
 
 // jitter randomizes a delay, so that round-robin balancing can't always pick the same hung node.
@@ -34,12 +35,12 @@ func jitter(most time.Duration) time.Duration {
 }
 
 // pause returns the exponential backoff between a failed attempt and the next one.
-func pause(earlierTries int, ttl time.Duration) time.Duration {
+func pause(earlierAttempts int, ttl time.Duration) time.Duration {
 	most := firstPause
-	for ; earlierTries > 0 && most < beat(ttl); earlierTries-- {
+	for ; earlierAttempts > 0 && most < attemptTimeout(ttl); earlierAttempts-- {
 		most *= 2
 	}
-	return jitter(shorter(most, beat(ttl)))
+	return jitter(shorter(most, attemptTimeout(ttl)))
 }
 
 // sleep returns early if ctx is cancelled.
@@ -67,10 +68,10 @@ type retryBudget struct {
 	silent     bool // the cell is unresponsive, so first attempts are charged too
 }
 
-func (b *retryBudget) take(isFirstTry bool) bool {
+func (b *retryBudget) take(isFirstAttempt bool) bool {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	if isFirstTry && !b.silent {
+	if isFirstAttempt && !b.silent {
 		return true
 	}
 	if at := now(); b.fullAt < at {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	tryWithin      = 30 * time.Second
+	longestAttempt = 30 * time.Second
 	idleTimeout    = time.Minute
 	maxIdle        = maxOpenings + maxStarts
 	maxAnswerBytes = 8 << 20
@@ -180,7 +180,7 @@ func (p *pool) take(t target) connection {
 	where := *t.url
 	where.Host = net.JoinHostPort(t.address, t.port)
 	return connection{&http.Transport{DialContext: t.dial, TLSClientConfig: own,
-		TLSHandshakeTimeout: tryWithin, IdleConnTimeout: idleTimeout, DisableCompression: true},
+		TLSHandshakeTimeout: longestAttempt, IdleConnTimeout: idleTimeout, DisableCompression: true},
 		t, where.String(), config}
 }
 

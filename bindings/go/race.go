@@ -14,17 +14,17 @@ const shortestSilence = 20 * time.Millisecond
 // slow response may be the only one.
 type race struct {
 	request
-	cell     *cell
-	over     chan struct{}
-	outcomes chan outcome
-	failures map[target]error // nil until the first failure
-	tries    []*raceTry       // the attempts that have no outcome yet
-	count    int
-	doubted  int
-	last     target
-	current  *raceTry // the latest attempt; nil once it fails or is overdue
-	latest   *raceTry // the latest attempt, whatever its outcome
-	nextAt   time.Duration
+	cell       *cell
+	over       chan struct{}
+	outcomes   chan outcome
+	failures   map[target]error // nil until the first failure
+	attempts   []*attempt       // the attempts that have no outcome yet
+	count      int
+	rejections int
+	last       target
+	current    *attempt // the latest attempt; nil once it fails or is overdue
+	latest     *attempt // the latest attempt, whatever its outcome
+	nextAt     time.Duration
 
 	mayBatch, mayUseHint bool // these apply to the next attempt
 	isInFlight           bool // the first attempt is counted in batcher.inFlight
@@ -33,7 +33,7 @@ type race struct {
 	awaitsLateAnswer atomic.Bool
 }
 
-type raceTry struct {
+type attempt struct {
 	target
 	sent, wait, overdueAt time.Duration
 	hangUp                context.CancelFunc
@@ -43,10 +43,10 @@ type raceTry struct {
 }
 
 type outcome struct {
-	try    *raceTry
-	answer *answer
-	err    error
-	hungUp bool
+	attempt *attempt
+	answer  *answer
+	err     error
+	hungUp  bool
 }
 
 // race returns the first usable response, or fails when either context is cancelled.
@@ -54,12 +54,12 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	r := &race{request: asked, cell: c, over: make(chan struct{}), outcomes: make(chan outcome)}
 	r.mayBatch, r.mayUseHint = r.session != "", r.session != "" || r.opensSession()
 	defer close(r.over)
-	defer r.leaveOrphans()
+	defer r.detachPendingAttempts()
 	defer r.setStarved(false)
 	defer r.leaveFlight()
 	for ctx.Err() == nil && other.Err() == nil {
 		if now() >= r.nextAt {
-			r.tryNext()
+			r.startNextAttempt()
 		}
 		timer := time.NewTimer(r.nextAt - now())
 		select {
@@ -70,17 +70,18 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 		case <-timer.C:
 		case got := <-r.outcomes:
 			timer.Stop()
-			if got.err == nil && got.answer.Error != nil && r.doubts(got.try, got.answer.Error) {
+			if got.err == nil && got.answer.Error != nil &&
+				r.shouldRetryElsewhere(got.attempt, got.answer.Error) {
 				got.err = got.answer.Error
 				c.pool.closeIdle()
 			}
-			if r.remove(got.try); got.err == nil {
+			if r.remove(got.attempt); got.err == nil {
 				r.noteAnswer(got)
-				got.answer.isHinted = got.try.isHinted
+				got.answer.isHinted = got.attempt.isHinted
 				return got.answer, nil
 			}
 			r.noteFailure(got)
-			if refusal := r.refusedEverywhere(); refusal != nil && r.givesUp && !r.takeChance() {
+			if refusal := r.refusedEverywhere(); refusal != nil && r.givesUp && !r.takeRejectionRetry() {
 				return nil, because(ErrUnavailable, refusal)
 			}
 		}
@@ -95,19 +96,20 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	return nil, because(ctx.Err(), c.lastFailure())
 }
 
-// takeChance allows a few more attempts with cell:ID, since a rejection may come from another cell.
-func (r *race) takeChance() bool {
-	r.doubted++
-	return r.cell.named != "" && r.doubted <= len(r.cell.targets(nil))+3
+// takeRejectionRetry allows a few retries with cell:ID, as a rejection may come from another cell.
+func (r *race) takeRejectionRetry() bool {
+	r.rejections++
+	return r.cell.named != "" && r.rejections <= len(r.cell.targets(nil))+3
 }
 
-// doubts reports whether another address may accept the request. A hint must never fail a call.
-func (r *race) doubts(t *raceTry, refusal *Error) bool {
+// shouldRetryElsewhere reports whether another address may accept a rejected request. It ignores
+// the retry limit for a hinted attempt, because a hint must never make a call fail.
+func (r *race) shouldRetryElsewhere(t *attempt, refusal *Error) bool {
 	return (refusal.Code == "unknownHost" || refusal.Code == "unauthenticated" ||
-		refusal.Code == "permissionDenied" && r.opensSession()) && (t.isHinted || r.takeChance())
+		refusal.Code == "permissionDenied" && r.opensSession()) && (t.isHinted || r.takeRejectionRetry())
 }
 
-func (r *race) tryNext() {
+func (r *race) startNextAttempt() {
 	c := r.cell
 	r.leaveFlight()
 	if r.current != nil {
@@ -115,17 +117,17 @@ func (r *race) tryNext() {
 		r.current = nil
 	}
 	// The first retry after a batch is free, or one lost batch would exhaust the retry budget.
-	if r.mustGiveWay() || !c.budget.take(r.count == 0 || r.latest.isBatched.Load()) {
-		r.nextAt = now() + jitter(beat(r.ttl))
+	if r.mustYieldDescriptors() || !c.budget.take(r.count == 0 || r.latest.isBatched.Load()) {
+		r.nextAt = now() + jitter(attemptTimeout(r.ttl))
 		return
 	}
-	t := r.newTry()
-	r.current, r.latest, r.nextAt, r.tries = t, t, t.overdueAt, append(r.tries, t)
+	t := r.newAttempt()
+	r.current, r.latest, r.nextAt, r.attempts = t, t, t.overdueAt, append(r.attempts, t)
 	if r.isInFlight = t.isFirst; t.isFirst && c.batcher.admit(r, t) {
 		return
 	}
 	var ctx context.Context
-	ctx, t.hangUp = context.WithTimeout(c.ctx, tryWithin)
+	ctx, t.hangUp = context.WithTimeout(c.ctx, longestAttempt)
 	go r.send(ctx, t)
 }
 
@@ -138,11 +140,11 @@ func (r *race) leaveFlight() {
 	}
 }
 
-// mustGiveWay reports whether the next attempt must wait, to leave file descriptors to other
-// requests. The few waiters that may long-poll during a shortage yield only to the renewer.
-func (r *race) mustGiveWay() bool {
+// mustYieldDescriptors reports whether the next attempt must wait, to leave file descriptors to
+// other requests. The few waiters that may long-poll during a shortage yield only to the renewer.
+func (r *race) mustYieldDescriptors() bool {
 	d := &r.cell.descriptors
-	return d.isGivingWay() || r.isPoll() && r.wait <= shortWait && d.postponesPolls()
+	return d.isYielding() || r.isPoll() && r.wait <= shortWait && d.postponesPolls()
 }
 
 // setStarved records whether the last attempt lacked a file descriptor. Polls are then postponed,
@@ -156,14 +158,14 @@ func (r *race) setStarved(isStarved bool) {
 	r.isStarved = isStarved
 }
 
-// newTry chooses the target of the next attempt, and the time when it is overdue.
-func (r *race) newTry() *raceTry {
-	t := &raceTry{target: r.cell.choose(r.last), sent: now(), wait: r.wait, isFirst: r.mayBatch}
+// newAttempt chooses the target of the next attempt, and the time when it is overdue.
+func (r *race) newAttempt() *attempt {
+	t := &attempt{target: r.cell.choose(r.last), sent: now(), wait: r.wait, isFirst: r.mayBatch}
 	leader, most := r.cell.hint.current()
 	hasHint := leader != (target{})
-	patience := firstBeat(r.ttl, hasHint)
+	patience := firstAttemptTimeout(r.ttl, hasHint)
 	if r.count > 0 {
-		t.wait, patience = shorter(r.wait, shortWait), jitter(beat(r.ttl))
+		t.wait, patience = shorter(r.wait, shortWait), jitter(attemptTimeout(r.ttl))
 	}
 	if r.mayUseHint && hasHint && leader != t.target {
 		t.target, t.isHinted, patience = leader, true, shorter(patience, most)
@@ -176,13 +178,13 @@ func (r *race) newTry() *raceTry {
 	return t
 }
 
-func (r *race) send(ctx context.Context, t *raceTry) {
+func (r *race) send(ctx context.Context, t *attempt) {
 	defer t.hangUp()
 	c, asked := r.cell, r.request
 	if t.wait > 0 {
 		asked = asked.withWait(t.wait)
 	}
-	leave := c.descriptors.enter(&c.descriptors.tries, t)
+	leave := c.descriptors.enter(&c.descriptors.attempts, t)
 	got, err := c.pool.try(ctx, t.target, asked)
 	// Ask even if r.check failed, because only a wrong-cell error closes the connection.
 	if got != nil && r.needsOrigin && got.origin == "" {
@@ -212,17 +214,17 @@ func (r *race) deliver(got outcome) {
 	}
 }
 
-func (r *race) remove(t *raceTry) {
-	for i, each := range r.tries {
+func (r *race) remove(t *attempt) {
+	for i, each := range r.attempts {
 		if each == t {
-			r.tries = append(r.tries[:i], r.tries[i+1:]...)
+			r.attempts = append(r.attempts[:i], r.attempts[i+1:]...)
 			return
 		}
 	}
 }
 
 func (r *race) noteAnswer(got outcome) {
-	c, t := r.cell, got.try
+	c, t := r.cell, got.attempt
 	if t.isHinted {
 		c.budget.noteHintedAnswer(t == r.current)
 	} else {
@@ -231,7 +233,7 @@ func (r *race) noteAnswer(got outcome) {
 	c.noteAnswer(t.target, got.answer.ValidForMs > 0 && !t.isHinted)
 }
 
-func (r *race) noteOverdue(t *raceTry) {
+func (r *race) noteOverdue(t *attempt) {
 	c := r.cell
 	c.hint.drop(t.target)
 	if !t.isHinted {
@@ -240,14 +242,14 @@ func (r *race) noteOverdue(t *raceTry) {
 }
 
 // noteAbandoned keeps calls with short deadlines from all failing at the same unresponsive node.
-func (r *race) noteAbandoned(t *raceTry) {
+func (r *race) noteAbandoned(t *attempt) {
 	if t.isHinted || now() > t.sent+t.wait+shortestSilence && r.cell.budget.noteOverdue(t.sent) {
 		r.noteOverdue(t)
 	}
 }
 
 func (r *race) noteFailure(got outcome) {
-	t, isRefusedBatch := got.try, got.err == errBatchRefused
+	t, isRefusedBatch := got.attempt, got.err == errBatchRefused
 	r.setStarved(!r.isPoll() && (got.hungUp || isOutOfDescriptors(got.err)))
 	if !got.hungUp && !isRefusedBatch {
 		if r.failures == nil {
@@ -281,14 +283,14 @@ func (r *race) refusedEverywhere() (refusal error) {
 	return refusal
 }
 
-// leaveOrphans cancels long polls, but lets other attempts finish. That saves the next request a
-// handshake, and a lease that such an attempt opens can still be pooled or closed.
-func (r *race) leaveOrphans() {
-	for _, t := range r.tries {
-		if t.wait > shortWait || r.leavesNoOrphan {
+// detachPendingAttempts cancels long polls, but lets other attempts finish. That saves the next
+// request a handshake, and a lease that such an attempt opens can still be pooled or closed.
+func (r *race) detachPendingAttempts() {
+	for _, t := range r.attempts {
+		if t.wait > shortWait || r.cancelsAttempts {
 			t.hangUp()
 		} else {
-			r.cell.descriptors.addOrphan(t)
+			r.cell.descriptors.keepDetached(t)
 		}
 	}
 }

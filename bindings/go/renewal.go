@@ -21,11 +21,11 @@ type renewal struct {
 	isBatch bool
 	isProbe bool // an extra attempt, which doesn't delay the leases' regular ones
 
-	sent, beat   time.Duration
-	currentUntil time.Duration // when it becomes overdue, or the backoff after its failure ends
-	isOverdue    bool
-	hasEnded     bool
-	hangUp       context.CancelFunc
+	sent, attemptTimeout time.Duration
+	currentUntil         time.Duration // when it is overdue, or the backoff after its failure ends
+	isOverdue            bool
+	hasEnded             bool
+	hangUp               context.CancelFunc
 }
 
 // route records whether an address accepts batches. Nodes before 0.4.0 and some proxies don't.
@@ -48,33 +48,33 @@ func (r *renewer) probeForBatches(single *renewal) {
 }
 
 func (r *renewer) start(t *renewal) {
-	t.sent, t.beat = now(), beat(t.entries[0].lease.ttl)
+	t.sent, t.attemptTimeout = now(), attemptTimeout(t.entries[0].lease.ttl)
 	for _, e := range t.entries {
-		t.beat = shorter(t.beat, beat(e.lease.ttl))
+		t.attemptTimeout = shorter(t.attemptTimeout, attemptTimeout(e.lease.ttl))
 	}
 	switch first := t.entries[0]; {
-	case first.tries == 0:
-		t.currentUntil = t.sent + t.beat
-	case first.deadline-t.sent < 4*t.beat: // near the deadline, retry twice as fast
-		t.currentUntil = t.sent + jitter(t.beat/2)
+	case first.attempts == 0:
+		t.currentUntil = t.sent + t.attemptTimeout
+	case first.deadline-t.sent < 4*t.attemptTimeout: // near the deadline, retry twice as fast
+		t.currentUntil = t.sent + jitter(t.attemptTimeout/2)
 	default:
-		t.currentUntil = t.sent + jitter(t.beat)
+		t.currentUntil = t.sent + jitter(t.attemptTimeout)
 	}
 	if !t.isProbe {
 		for _, e := range t.entries {
-			e.tries, e.last, e.notBefore = e.tries+1, t.target, t.currentUntil
+			e.attempts, e.last, e.notBefore = e.attempts+1, t.target, t.currentUntil
 		}
 	}
 	var ctx context.Context
-	ctx, t.hangUp = context.WithTimeout(r.cell.ctx, tryWithin)
-	r.tries[t], r.sentAt = true, t.sent
+	ctx, t.hangUp = context.WithTimeout(r.cell.ctx, longestAttempt)
+	r.attempts[t], r.sentAt = true, t.sent
 	r.scanByLocked(t.currentUntil)
 	go func() {
 		defer t.hangUp()
 		unsettled, err := t.send(ctx, &r.pool)
 		r.mutex.Lock()
 		defer r.mutex.Unlock()
-		if delete(r.tries, t); !isHungUp(ctx) {
+		if delete(r.attempts, t); !isHungUp(ctx) {
 			r.finish(t, unsettled, err)
 			r.startDue()
 		}
@@ -116,7 +116,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		r.answeredAt, r.silent, r.connected = now(), false, t.target
 		r.cell.budget.noteAnswer(!t.isOverdue)
 		r.cell.noteAnswer(t.target, true)
-		r.cell.descriptors.stopGivingWay()
+		r.cell.descriptors.stopYielding()
 	}
 	needsSingles := r.learnRoute(t, err)
 	if err == nil || t.isProbe {
@@ -125,10 +125,10 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	againAt := now()
 	if !needsSingles {
 		r.cell.noteFailure(&r.pool, t.target, err, !isAnswered && !t.isOverdue)
-		againAt += shorter(t.beat, pause(unsettled[0].tries-1, unsettled[0].lease.ttl))
+		againAt += shorter(t.attemptTimeout, pause(unsettled[0].attempts-1, unsettled[0].lease.ttl))
 	}
 	if isOutOfDescriptors(err) {
-		r.freeDescriptors(t.beat)
+		r.freeDescriptors(t.attemptTimeout)
 	}
 	if t.isOverdue {
 		return // later attempts have taken over its leases
@@ -143,7 +143,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	var refusal *Error
 	isDenied := errors.As(err, &refusal) && refusal.Code == "permissionDenied"
 	if !isAnswered && !needsSingles && !isDenied {
-		r.tries[t], t.currentUntil = true, againAt
+		r.attempts[t], t.currentUntil = true, againAt
 		r.noteMiss(t)
 	}
 }
@@ -185,7 +185,7 @@ func refusesBatches(status int, isFromCell bool) bool {
 // retire handles an attempt past its currentUntil. It cancels it once no lease needs its response.
 func (r *renewer) retire(t *renewal, at time.Duration) {
 	if t.hasEnded {
-		delete(r.tries, t)
+		delete(r.attempts, t)
 		return
 	}
 	if !t.isOverdue && !t.isProbe {
@@ -203,14 +203,14 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 }
 
 // freeDescriptors cancels other requests before old renewals, which may still get a response.
-func (r *renewer) freeDescriptors(beat time.Duration) {
-	if others := &r.cell.descriptors; !others.isGivingWay() {
-		others.giveWay(now() + rightOfWayBeats*beat)
+func (r *renewer) freeDescriptors(timeout time.Duration) {
+	if others := &r.cell.descriptors; !others.isYielding() {
+		others.yieldToRenewer(now() + yieldForTimeouts*timeout)
 		return
 	}
 	r.pool.closeIdle()
-	for t := range r.tries {
-		if now() > t.sent+4*t.beat {
+	for t := range r.attempts {
+		if now() > t.sent+4*t.attemptTimeout {
 			t.hangUp()
 		}
 	}

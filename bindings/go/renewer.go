@@ -30,7 +30,7 @@ type renewer struct {
 	entries    []*entry
 	due        []*entry // the leases due at the last scan, sorted by rank
 	nearlyDue  []*entry // added to batches, so that leases come to be renewed together
-	tries      map[*renewal]bool
+	attempts   map[*renewal]bool
 	routes     map[target]route
 	connected  target // the last address to respond, until it fails or is overdue
 	timer      *time.Timer
@@ -46,14 +46,14 @@ type renewer struct {
 type entry struct {
 	lease *lease
 	schedule
-	tries     int    // attempts since the lease was last extended
+	attempts  int    // attempts since the lease was last extended
 	last      target // the address of the latest such attempt
 	notBefore time.Duration
 }
 
 func newRenewer(c *cell, credentials *credentials) *renewer {
 	r := &renewer{cell: c, pool: pool{credentials: credentials, checkID: c.checkID, hint: &c.hint},
-		tries: map[*renewal]bool{}, routes: map[target]route{}}
+		attempts: map[*renewal]bool{}, routes: map[target]route{}}
 	r.timer = time.AfterFunc(time.Hour, r.scan)
 	r.timer.Stop()
 	return r
@@ -63,7 +63,7 @@ func newRenewer(c *cell, credentials *credentials) *renewer {
 func (e *entry) refresh(at time.Duration) bool {
 	fresh, isAlive := e.lease.scheduleAt(at)
 	if fresh.sent != e.sent {
-		e.tries, e.last = 0, target{}
+		e.attempts, e.last = 0, target{}
 	}
 	e.schedule = fresh
 	return isAlive
@@ -75,7 +75,7 @@ func (e *entry) isNearlyDue(at time.Duration) bool {
 
 // rank orders leases by deadline. Each attempt adds a penalty, so that others can go first.
 func (e *entry) rank() time.Duration {
-	return e.deadline + time.Duration(e.tries)*beat(e.lease.ttl)
+	return e.deadline + time.Duration(e.attempts)*attemptTimeout(e.lease.ttl)
 }
 
 func (r *renewer) add(l *lease) {
@@ -110,7 +110,7 @@ func (r *renewer) scan() {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	at := now()
-	r.hasStalled = !r.hasStalled && len(r.tries) > 0 && at > r.scanAt+stall
+	r.hasStalled = !r.hasStalled && len(r.attempts) > 0 && at > r.scanAt+stall
 	if r.scannedAt, r.scanAt = at, 0; r.hasStalled {
 		r.scanByLocked(at + catchUpAfterStall)
 		return
@@ -121,7 +121,7 @@ func (r *renewer) scan() {
 			next = shorter(next, then)
 		}
 	}
-	for t := range r.tries {
+	for t := range r.attempts {
 		if wakeAt(t.currentUntil); at >= t.currentUntil {
 			r.retire(t, at)
 		}
@@ -137,7 +137,7 @@ func (r *renewer) scan() {
 		wakeAt(e.holdUntil)
 		wakeAt(e.renewAt)
 		wakeAt(e.notBefore)
-		isOverdue = isOverdue || at >= e.renewAt+2*beat(e.lease.ttl)
+		isOverdue = isOverdue || at >= e.renewAt+2*attemptTimeout(e.lease.ttl)
 		if at >= e.renewAt && at >= e.notBefore {
 			r.due = append(r.due, e)
 		} else if e.isNearlyDue(at) {
@@ -147,7 +147,7 @@ func (r *renewer) scan() {
 	if isOverdue {
 		r.cell.log.overdue(r.cell.lastFailure())
 	}
-	if r.entries = alive; len(r.entries) > 0 || len(r.tries) > 0 {
+	if r.entries = alive; len(r.entries) > 0 || len(r.attempts) > 0 {
 		r.scanByLocked(next)
 	}
 	sort.Slice(r.due, func(i, j int) bool { return r.due[i].rank() < r.due[j].rank() })
@@ -205,9 +205,9 @@ func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
 		room = singlesInSilence
 	}
 	freeAt := at + scanAtLeastEvery
-	for t := range r.tries {
+	for t := range r.attempts {
 		// Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
-		until := shorter(t.currentUntil, t.sent+beat(next.entries[0].lease.ttl))
+		until := shorter(t.currentUntil, t.sent+attemptTimeout(next.entries[0].lease.ttl))
 		if !t.isProbe && at < until {
 			room, freeAt = room-1, shorter(freeAt, until)
 		}
@@ -220,12 +220,12 @@ func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
 
 // takeAlong adds only leases with similar TTLs: a large batch may be too slow for a short TTL.
 func (t *renewal) takeAlong(entries []*entry, at time.Duration) {
-	first := beat(t.entries[0].lease.ttl)
+	first := attemptTimeout(t.entries[0].lease.ttl)
 	for _, e := range entries {
 		if len(t.entries) == maxBatch {
 			return
 		}
-		own := beat(e.lease.ttl)
+		own := attemptTimeout(e.lease.ttl)
 		if own <= 4*first && first <= 4*own && e.refresh(at) && e.isNearlyDue(at) {
 			t.entries = append(t.entries, e)
 		}

@@ -39,9 +39,9 @@ func (c *cell) checkFamily(id string) error {
 		fmt.Errorf("a node belongs to cell %.16s, but the endpoints name cell %s", id, c.named)}
 }
 
-// mayBeStranger reports whether err may come from a cell other than the pinned one. That includes a
-// node's rejection of the client itself, which may lack the node's cell ID.
-func (c *cell) mayBeStranger(err error) bool {
+// mayBeOtherCell reports whether err may come from a cell other than the pinned one. That includes
+// a node's rejection of the client itself, which may lack the node's cell ID.
+func (c *cell) mayBeOtherCell(err error) bool {
 	var refusal *Error
 	return c.named != "" && (isForeign(err) || errors.As(err, &refusal) &&
 		(refusal.Code == "unknownHost" || refusal.Code == "unauthenticated"))
