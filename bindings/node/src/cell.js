@@ -8,12 +8,12 @@ const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
 const { Endpoint } = require("./endpoint.js");
 const { closed, unavailable } = require("./errors.js");
-const { SHORT_WAIT_MS, beatMs, jitter } = require("./pace.js");
+const { SHORT_WAIT_MS, attemptTimeoutMs, jitter } = require("./pace.js");
 const { Race, waitMsOf } = require("./race.js");
 const { Renewer } = require("./renewer.js");
 const { Router } = require("./router.js");
 const { survey, twoCells } = require("./survey.js");
-const { Turns } = require("./turns.js");
+const { AsyncSemaphore } = require("./semaphore.js");
 
 const OPEN_WITHIN_MS = 30000;
 const CLOSE_WITHIN_MS = 10000;
@@ -48,8 +48,8 @@ class Cell {
     this.waiters = new Set();
     /** Aborts when the client closes, which cancels all requests. */
     this.signal = new Scope();
-    this._openings = new Turns(MAX_OPENINGS);
-    this._burst = new Turns(MAX_BURST);
+    this._openings = new AsyncSemaphore(MAX_OPENINGS);
+    this._burst = new AsyncSemaphore(MAX_BURST);
     /** @type {Promise<void> | undefined} */
     this._survey = undefined;
     this._id = "";
@@ -121,7 +121,7 @@ class Cell {
   ask(request, signal) {
     const race = () => this._race(request, signal);
     return waitMsOf(request) > SHORT_WAIT_MS
-      ? race() : this._burst.run(signal, race, beatMs(request.ttlMs));
+      ? race() : this._burst.run(signal, race, attemptTimeoutMs(request.ttlMs));
   }
 
   /**

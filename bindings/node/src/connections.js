@@ -8,7 +8,7 @@ const { BadAnswer, cellIdIn } = require("./answer.js");
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 
-const LONGEST_TRY_MS = 30000;
+const LONGEST_ATTEMPT_MS = 30000;
 const MAX_ANSWER_LENGTH = 8 << 20;
 // A TLS handshake blocks the event loop for milliseconds. Hundreds in one turn would make all
 // attempts overdue, and their retries would cause more handshakes.
@@ -27,7 +27,7 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
  * @property {string} cell the header Holdfast-Cell, or empty
  * @property {string} leader the header Holdfast-Leader, or empty
  *
- * @typedef {object} Try One HTTP request.
+ * @typedef {object} Attempt One HTTP request.
  * @property {Target} target
  * @property {number} sent
  * @property {Promise<Response>} response
@@ -52,8 +52,8 @@ class Connections {
    * @param {import("./hint.js").LeaderHint} hint sees every response
    */
   constructor(credentials, hint) {
-    /** @type {Set<Try>} */
-    this.tries = new Set();
+    /** @type {Set<Attempt>} */
+    this.attempts = new Set();
     this._credentials = credentials;
     this._hint = hint;
     this._context = credentials.current();
@@ -71,7 +71,7 @@ class Connections {
   }
 
   isEmpty() {
-    return this.tries.size === 0 && this._idle().length === 0;
+    return this.attempts.size === 0 && this._idle().length === 0;
   }
 
   /**
@@ -104,20 +104,20 @@ class Connections {
       else request.once("socket", unref);
     };
     const hangUp = () => {
-      if (this.tries.delete(attempt)) request.destroy(new HungUp("no response"));
+      if (this.attempts.delete(attempt)) request.destroy(new HungUp("no response"));
     };
-    const timer = setTimeout(hangUp, LONGEST_TRY_MS);
+    const timer = setTimeout(hangUp, LONGEST_ATTEMPT_MS);
     timer.unref();
     const response = this._read(request, target, sent).finally(() => {
       clearTimeout(timer);
-      this.tries.delete(attempt);
+      this.attempts.delete(attempt);
     });
-    /** @type {Try} */
+    /** @type {Attempt} */
     const attempt = {
       target, sent, response, hangUp, unref, hasMissed: false, isLongWait: false, isHinted: false,
       isBatch: false, users: 1,
     };
-    this.tries.add(attempt);
+    this.attempts.add(attempt);
     request.end(typeof body === "object" ? JSON.stringify(body) : body);
     return attempt;
   }
@@ -127,7 +127,7 @@ class Connections {
   }
 
   close() {
-    for (const attempt of this.tries) attempt.hangUp();
+    for (const attempt of this.attempts) attempt.hangUp();
     this._plain.destroy();
     this._secure.destroy();
   }

@@ -71,7 +71,7 @@ function trustIntermediates(ca) {
  * certificate can still renew leases (A11).
  * @param {string} pem
  */
-function worth(pem = "") {
+function validityRank(pem = "") {
   const chain = (pem.match(CERTIFICATE) || []).map((each) => new X509Certificate(each));
   if (chain.some(({ validFrom }) => Date.now() < Date.parse(validFrom))) return 0;
   return chain[0] && Date.now() > Date.parse(chain[0].validTo) ? 1 : 2;
@@ -112,7 +112,8 @@ class Credentials {
     const [ca, cert, key] = this._sources.map((source, i) => pemOf(source, ROLES[i]));
     const contents = [ca, cert, key].join();
     if (contents === this._contents) return;
-    if (this._cert && worth(cert) < worth(this._cert)) return; // the issuer's clock may be ahead
+    // Keep the old certificate if its dates are better: the issuer's clock may be ahead.
+    if (this._cert && validityRank(cert) < validityRank(this._cert)) return;
     // createSecureContext() would ignore an empty file, and accept any text as a CA.
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");

@@ -6,7 +6,7 @@ const { CLOSE_WITHIN_MS, OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { closed, hasCode, invalid, lost } = require("./errors.js");
 const { owner } = require("./owner.js");
-const { beatMs } = require("./pace.js");
+const { attemptTimeoutMs } = require("./pace.js");
 
 /**
  * @typedef {import("./answer.js").Answer} Answer
@@ -100,7 +100,7 @@ class Lease {
     this.cell = cell;
     this.terms = terms;
     this.id = opened.session;
-    this.beat = beatMs(terms.ttlMs);
+    this.attemptTimeout = attemptTimeoutMs(terms.ttlMs);
     this.path = `/v1/sessions/${opened.session}`;
     /** @type {Set<string>} the tokens that were returned to the application */
     this.tokens = new Set();

@@ -13,7 +13,7 @@ const RETRY_EVERY_MS = 100;
  * Returns how long an attempt may go without a response before it is overdue.
  * @param {number} ttlMs
  */
-const beatMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
+const attemptTimeoutMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
 
 /**
  * Returns the timeout of a request's first attempt. With a leader hint it is at least 500 ms, or a
@@ -22,7 +22,8 @@ const beatMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
  * @param {number} ttlMs
  * @param {boolean} hasHint
  */
-const firstBeatMs = (ttlMs, hasHint) => (hasHint ? Math.max(beatMs(ttlMs), 500) : beatMs(ttlMs));
+const firstAttemptTimeoutMs = (ttlMs, hasHint) =>
+  (hasHint ? Math.max(attemptTimeoutMs(ttlMs), 500) : attemptTimeoutMs(ttlMs));
 
 /**
  * Randomizes a delay, so that round-robin balancing can't always pick the same hung node.
@@ -32,11 +33,11 @@ const jitter = (ms) => ms * (1 + Math.random()) / 2;
 
 /**
  * Returns the exponential backoff between a failed attempt and the next one.
- * @param {number} earlierTries
- * @param {number} beat
+ * @param {number} earlierAttempts
+ * @param {number} timeout
  */
-const pauseMs = (earlierTries, beat) =>
-  jitter(Math.min(FIRST_PAUSE_MS * 2 ** earlierTries, beat));
+const pauseMs = (earlierAttempts, timeout) =>
+  jitter(Math.min(FIRST_PAUSE_MS * 2 ** earlierAttempts, timeout));
 
 /**
  * A token bucket that limits retries, whose handshakes would delay the renewals. Each timely
@@ -62,4 +63,6 @@ class RetryBudget {
   }
 }
 
-module.exports = { RetryBudget, SHORT_WAIT_MS, beatMs, firstBeatMs, jitter, pauseMs };
+module.exports = {
+  RetryBudget, SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter, pauseMs,
+};

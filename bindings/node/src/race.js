@@ -7,7 +7,9 @@ const { BadAnswer, cellIdIn, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
 const { HungUp, lacksDescriptors } = require("./connections.js");
 const { hasCode, unavailable } = require("./errors.js");
-const { SHORT_WAIT_MS, beatMs, firstBeatMs, jitter, pauseMs } = require("./pace.js");
+const {
+  SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter, pauseMs,
+} = require("./pace.js");
 const { ANONYMOUS_REFUSALS } = require("./router.js");
 const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
@@ -17,7 +19,7 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
 
 /**
  * @typedef {import("./answer.js").Answer} Answer
- * @typedef {import("./connections.js").Try} Try
+ * @typedef {import("./connections.js").Attempt} Attempt
  *
  * @typedef {object} Request
  * @property {string} method
@@ -53,16 +55,16 @@ class Race {
     this._request = request;
     this._resolve = resolve;
     this._reject = reject;
-    this._beatMs = beatMs(request.ttlMs);
+    this._attemptTimeoutMs = attemptTimeoutMs(request.ttlMs);
     this._waitMs = waitMsOf(request);
-    /** @type {Set<Try>} */
+    /** @type {Set<Attempt>} */
     this._underWay = new Set();
-    /** @type {Try | undefined} */
+    /** @type {Attempt | undefined} */
     this._latest = undefined;
     /** @type {Map<import("./endpoint.js").Target, Error & {code?: string}>} */
     this._failures = new Map();
     this._pauses = 0;
-    this._doubted = 0;
+    this._rejections = 0;
     this._isOver = false;
     this._awaitsLateAnswer = false;
     /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -91,7 +93,7 @@ class Race {
 
   /**
    * Waits for an attempt's response, and schedules the next attempt in case that is late.
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    * @param {Promise<import("./connections.js").Response | null>} response null for a rejected batch
    */
   follow(attempt, response) {
@@ -108,7 +110,7 @@ class Race {
     router.batcher.forget(this);
     // The first retry after a batch is free, or one lost batch would exhaust the retry budget.
     const isRetry = !!previous && !previous.isBatch;
-    if (!router.admits(isRetry)) return this._beginAfter(jitter(this._beatMs));
+    if (!router.admits(isRetry)) return this._beginAfter(jitter(this._attemptTimeoutMs));
     this._unlessOver(() => {
       const isBatched = change && !this._latest &&
         router.batcher.offer(this, { session: change.session, [change.kind]: body });
@@ -142,11 +144,11 @@ class Race {
     this.follow(attempt, attempt.response);
   }
 
-  /** @param {Try} attempt the new attempt, which is not yet `_latest` */
+  /** @param {Attempt} attempt the new attempt, which is not yet `_latest` */
   _patienceMs({ isHinted }) {
-    const firstMs = firstBeatMs(this._request.ttlMs, !!this._router.hint.target());
+    const firstMs = firstAttemptTimeoutMs(this._request.ttlMs, !!this._router.hint.target());
     if (isHinted) return Math.min(firstMs, this._router.hint.patienceMs);
-    return this._previous() ? jitter(this._beatMs) : firstMs;
+    return this._previous() ? jitter(this._attemptTimeoutMs) : firstMs;
   }
 
   _message() {
@@ -174,7 +176,7 @@ class Race {
   }
 
   /**
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    * @param {import("./connections.js").Response} response
    */
   async _onResponse(attempt, response) {
@@ -215,7 +217,7 @@ class Race {
   }
 
   /**
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    * @param {Answer} answer
    */
   _onAnswer(attempt, answer) {
@@ -230,7 +232,7 @@ class Race {
     if (flaw) throw new BadAnswer(flaw.message, { cause: flaw });
     if (this._isOver) return;
     const codes = [...ANONYMOUS_REFUSALS, ...(unused ? ["permissionDenied"] : [])];
-    if (hasCode(answer.error, ...codes) && (attempt.isHinted || this._takeChance())) {
+    if (hasCode(answer.error, ...codes) && (attempt.isHinted || this._takeRejectionRetry())) {
       this._router.connections.closeIdle();
       throw answer.error;
     }
@@ -242,7 +244,7 @@ class Race {
   }
 
   /**
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    * @param {Error} error
    */
   _onFailure(attempt, error) {
@@ -253,17 +255,17 @@ class Race {
     const isPoll = this._waitMs > 0 && !this._request.change;
     if (lacksDescriptors(error) && !isPoll) this._router.starved.add(this);
     const refusal = this._request.failsOnTls && this._refusedEverywhere();
-    if (refusal && !this._takeChance()) {
+    if (refusal && !this._takeRejectionRetry()) {
       this._end();
       this._reject(unavailable(refusal));
     } else if (attempt === this._latest && this._timer) {
-      this._beginAfter(attempt.isHinted ? 0 : pauseMs(this._pauses++, this._beatMs));
+      this._beginAfter(attempt.isHinted ? 0 : pauseMs(this._pauses++, this._attemptTimeoutMs));
     }
   }
 
   /**
    * Starts over as if the rejected batch had not been sent, unless a retry has already begun.
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    */
   _onRefusedBatch(attempt) {
     this._underWay.delete(attempt);
@@ -280,13 +282,13 @@ class Race {
     clearTimeout(this._timer);
     for (const attempt of this._underWay) {
       if (attempt.isLongWait) attempt.hangUp();
-      else this._router.keepOrphan(attempt);
+      else this._router.keepDetached(attempt);
     }
   }
 
   /** With cell:ID, a rejection may come from another cell, so allow a few more attempts. */
-  _takeChance() {
-    return this._router.named && ++this._doubted <= this._router.targets().length + 3;
+  _takeRejectionRetry() {
+    return this._router.named && ++this._rejections <= this._router.targets().length + 3;
   }
 
   /** Returns a TLS error if one occurred and no address has responded at all. */

@@ -13,7 +13,7 @@ const { hasCode } = require("./errors.js");
 const { jitter, pauseMs } = require("./pace.js");
 
 const MAX_BATCH = 1000;
-const MAX_BEAT_RATIO = 4; // a large batch may be too slow for a much shorter TTL
+const MAX_TIMEOUT_RATIO = 4; // a large batch may be too slow for a much shorter TTL
 // Limits on current renewals. While the cell is unresponsive, more would only add handshakes.
 const WIDTH = { batches: 4, singles: 64 };
 const SILENT_WIDTH = { batches: 1, singles: 4 };
@@ -25,24 +25,24 @@ const STALL_MS = 50;
 const CATCH_UP_MS = 20;
 const PROBE_EVERY_MS = 10000;
 const MAX_STRIKES = 3;
-const HURRY_IN_LAST_BEATS = 4;
-const WARN_AFTER_BEATS = 2;
-const YIELD_DESCRIPTOR_AFTER_BEATS = 4;
-const RIGHT_OF_WAY_BEATS = 10; // or until a renewal succeeds
+const HURRY_WITHIN_TIMEOUTS = 4;
+const WARN_AFTER_TIMEOUTS = 2;
+const CANCEL_AFTER_TIMEOUTS = 4;
+const YIELD_FOR_TIMEOUTS = 10; // or until a renewal succeeds
 
 /**
  * @typedef {import("./endpoint.js").Target} Target
  * @typedef {import("./lease.js").Lease} Lease
  *
  * @typedef {object} Renewal
- * @property {import("./connections.js").Try} attempt
+ * @property {import("./connections.js").Attempt} attempt
  * @property {Lease[]} leases
  * @property {string[][]} tokens each lease's tokens when the attempt was sent
  * @property {boolean} isBatch
  * @property {boolean} isProbe an extra attempt that connects or tests for batch support; never
  *   current
  * @property {boolean} [isAnswered] if true, its backoff delays only its own leases
- * @property {number} beat
+ * @property {number} attemptTimeout
  * @property {number} misses the number of earlier attempts for its first lease
  * @property {number} until when it becomes overdue, or the backoff after its failure ends
  */
@@ -51,7 +51,7 @@ const RIGHT_OF_WAY_BEATS = 10; // or until a renewal succeeds
  * Each attempt lowers a lease's priority, so that failing leases don't delay the others.
  * @param {Lease} lease
  */
-const placeOf = ({ deadline, misses, beat }) => deadline + misses * beat;
+const placeOf = ({ deadline, misses, attemptTimeout }) => deadline + misses * attemptTimeout;
 
 /**
  * Moves leases from the end of the queue to the batch.
@@ -60,7 +60,9 @@ const placeOf = ({ deadline, misses, beat }) => deadline + misses * beat;
  */
 function fill(batch, queue) {
   for (let i = queue.length - 1; i >= 0 && batch.length < MAX_BATCH; i--) {
-    if (queue[i].beat <= MAX_BEAT_RATIO * batch[0].beat) batch.push(...queue.splice(i, 1));
+    if (queue[i].attemptTimeout <= MAX_TIMEOUT_RATIO * batch[0].attemptTimeout) {
+      batch.push(...queue.splice(i, 1));
+    }
   }
 }
 
@@ -168,9 +170,10 @@ class Renewer {
         this._leases.delete(lease);
         continue;
       }
-      const { sent, renewAt, renewal, beat } = lease;
-      next = Math.min(next, lease.deadline, lease.endsAt, at < renewAt ? renewAt : at + beat / 2);
-      if (lease.misses > 0 && at >= renewAt + WARN_AFTER_BEATS * beat) isLate = true;
+      const { sent, renewAt, renewal, attemptTimeout } = lease;
+      next = Math.min(next, lease.deadline, lease.endsAt,
+        at < renewAt ? renewAt : at + attemptTimeout / 2);
+      if (lease.misses > 0 && at >= renewAt + WARN_AFTER_TIMEOUTS * attemptTimeout) isLate = true;
       if (renewal && this._current.has(renewal)) continue;
       if (at >= renewAt) this._due.push(lease);
       else if (at >= (sent + renewAt) / 2) this._nearlyDue.push(lease);
@@ -193,7 +196,8 @@ class Renewer {
       const width = this._isSilent ? SILENT_WIDTH : WIDTH;
       // Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
       const young = [...this._current]
-        .filter(({ attempt, isAnswered }) => !isAnswered && at < attempt.sent + first.beat);
+        .filter(({ attempt, isAnswered }) =>
+          !isAnswered && at < attempt.sent + first.attemptTimeout);
       if (young.length >= (target.takesBatches ? width.batches : width.singles)) return;
       if (!this._connections.isReady()) return this.wakeBy(at);
       this._start(target);
@@ -229,12 +233,13 @@ class Renewer {
       ? { method: "POST", path: "/v1/renew", body: { sessions: leases.map(({ id }) => id) } }
       : { method: "POST", path: `${path}/renew`, body: {} });
     attempt.unref();
-    const beat = Math.min(...leases.map((lease) => lease.beat));
+    const attemptTimeout = Math.min(...leases.map((lease) => lease.attemptTimeout));
     // Near the deadline, retry twice as fast: behind a load balancer, any attempt may hang.
-    const isUrgent = deadline - attempt.sent < HURRY_IN_LAST_BEATS * beat;
-    const until = attempt.sent + (misses > 0 ? jitter(isUrgent ? beat / 2 : beat) : beat);
+    const isUrgent = deadline - attempt.sent < HURRY_WITHIN_TIMEOUTS * attemptTimeout;
+    const until = attempt.sent +
+      (misses > 0 ? jitter(isUrgent ? attemptTimeout / 2 : attemptTimeout) : attemptTimeout);
     const tokens = leases.map((lease) => [...lease.tokens]);
-    const renewal = { ...kind, attempt, leases, tokens, beat, misses, until };
+    const renewal = { ...kind, attempt, leases, tokens, attemptTimeout, misses, until };
     this._underWay.add(renewal);
     attempt.response.then((response) => this._onResponse(renewal, response))
       .catch((error) => this._onFailure(renewal, error))
@@ -273,7 +278,7 @@ class Renewer {
     if (!settlesAny) throw refused[0].error;
     [this._answeredAt, this._isSilent, this._home] = [now(), false, target];
     this._router.onAnswer(attempt, true);
-    this._router.stopGivingWay();
+    this._router.stopYielding();
     if (isProbe && !isBatch && ++target.strikes >= MAX_STRIKES) this._useSingles(target);
     if (refused.length > 0) this._pause(renewal);
     else this._current.delete(renewal);
@@ -290,12 +295,12 @@ class Renewer {
     this._router.onFailure(attempt, error, this._connections);
     this._noteMiss(renewal);
     this._pause(renewal);
-    if (lacksDescriptors(error) && !this._router.isGivingWay()) {
-      this._router.giveWay(RIGHT_OF_WAY_BEATS * renewal.beat);
+    if (lacksDescriptors(error) && !this._router.isYielding()) {
+      this._router.yieldToRenewer(YIELD_FOR_TIMEOUTS * renewal.attemptTimeout);
     } else if (lacksDescriptors(error)) {
       this._connections.closeIdle();
-      for (const { attempt: old, beat } of this._underWay) {
-        if (now() >= old.sent + YIELD_DESCRIPTOR_AFTER_BEATS * beat) old.hangUp();
+      for (const { attempt: old, attemptTimeout } of this._underWay) {
+        if (now() >= old.sent + CANCEL_AFTER_TIMEOUTS * attemptTimeout) old.hangUp();
       }
     }
     // A proxy's rejection of batches may look like an outage. A single renewal shows which.
@@ -315,7 +320,7 @@ class Renewer {
    * @param {Renewal} renewal
    */
   _pause(renewal) {
-    renewal.until = now() + pauseMs(renewal.misses, renewal.beat);
+    renewal.until = now() + pauseMs(renewal.misses, renewal.attemptTimeout);
     this.wakeBy(renewal.until);
   }
 

@@ -12,12 +12,12 @@ const SHORTAGE_LASTS_MS = 60000;
 // While another request lacks a descriptor, polls run only in one window per cycle.
 const POLL_CYCLE_MS = 6000;
 const POLL_WINDOW_MS = 1000; // a postponed poll retries within this time
-const MAX_ORPHANS = 64;
+const MAX_DETACHED = 64;
 // A node of another cell may reject a request with these codes, without sending its cell ID.
 const ANONYMOUS_REFUSALS = ["unknownHost", "unauthenticated"];
 
 /**
- * @typedef {import("./connections.js").Try} Try
+ * @typedef {import("./connections.js").Attempt} Attempt
  * @typedef {import("./endpoint.js").Target} Target
  */
 
@@ -48,13 +48,13 @@ class Router {
     this._budget = new RetryBudget();
     this._isSilent = false;
     this._shortageEndsAt = -Infinity;
-    this._givesWayUntil = -Infinity;
-    /** @type {Set<Try>} attempts that continue after their request, oldest first */
-    this._orphans = new Set();
+    this._yieldsUntil = -Infinity;
+    /** @type {Set<Attempt>} attempts that continue after their request, oldest first */
+    this._detached = new Set();
   }
 
   /** @param {Error & {code?: string}} [error] */
-  mayBeStranger(error) {
+  mayBeOtherCell(error) {
     if (!this.named || !error) return false;
     return ANONYMOUS_REFUSALS.includes(String(error.code)) || error instanceof OtherCell;
   }
@@ -91,7 +91,7 @@ class Router {
 
   /** @param {boolean} isRetry */
   admits(isRetry) {
-    if (this.isGivingWay()) return false;
+    if (this.isYielding()) return false;
     return !(isRetry || this._isSilent) || this._budget.spend();
   }
 
@@ -99,17 +99,17 @@ class Router {
    * Pauses all requests except renewals, so that the renewer can get a file descriptor.
    * @param {number} ms
    */
-  giveWay(ms) {
-    this._givesWayUntil = now() + ms;
-    for (const attempt of this.connections.tries) attempt.hangUp();
+  yieldToRenewer(ms) {
+    this._yieldsUntil = now() + ms;
+    for (const attempt of this.connections.attempts) attempt.hangUp();
   }
 
-  isGivingWay() {
-    return now() < this._givesWayUntil;
+  isYielding() {
+    return now() < this._yieldsUntil;
   }
 
-  stopGivingWay() {
-    this._givesWayUntil = -Infinity;
+  stopYielding() {
+    this._yieldsUntil = -Infinity;
   }
 
   /**
@@ -126,7 +126,7 @@ class Router {
   }
 
   /**
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    * @param {boolean} hasRenewed only a node that has renewed a lease becomes the preferred one
    */
   onAnswer({ target, hasMissed, isHinted }, hasRenewed) {
@@ -140,7 +140,7 @@ class Router {
 
   /**
    * Records an overdue attempt. It isn't cancelled, since its slow response may be the only one.
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    * @param {Connections} connections its pool
    */
   onOverdue(attempt, connections) {
@@ -155,15 +155,15 @@ class Router {
   }
 
   /**
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    * @param {Error} error
    */
   onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
     this.hint.drop(attempt.target);
     // A load balancer may route a new connection to another node.
-    if (this.mayBeStranger(error) || error instanceof OtherCell) connections.closeIdle();
-    const saysLess = this.mayBeStranger(this.lastFailure) && !this.mayBeStranger(error);
+    if (this.mayBeOtherCell(error) || error instanceof OtherCell) connections.closeIdle();
+    const saysLess = this.mayBeOtherCell(this.lastFailure) && !this.mayBeOtherCell(error);
     if (!saysLess) this.lastFailure = error;
     if (lacksDescriptors(error)) this._freeDescriptors();
     else this._moveOn(attempt);
@@ -171,22 +171,22 @@ class Router {
 
   /**
    * Lets an attempt finish after its request, to keep its connection and any lease that it opens.
-   * @param {Try} attempt
+   * @param {Attempt} attempt
    */
-  keepOrphan(attempt) {
-    if (!this.connections.tries.has(attempt)) return; // its connection may have been reused
+  keepDetached(attempt) {
+    if (!this.connections.attempts.has(attempt)) return; // its connection may have been reused
     if (--attempt.users > 0) return;
     attempt.unref();
-    this._orphans.add(attempt);
-    const forget = () => this._orphans.delete(attempt);
+    this._detached.add(attempt);
+    const forget = () => this._detached.delete(attempt);
     attempt.response.then(forget, forget);
-    if (this._orphans.size <= MAX_ORPHANS) return;
-    const [oldest] = this._orphans;
-    this._orphans.delete(oldest);
+    if (this._detached.size <= MAX_DETACHED) return;
+    const [oldest] = this._detached;
+    this._detached.delete(oldest);
     oldest.hangUp();
   }
 
-  /** @param {Try} attempt */
+  /** @param {Attempt} attempt */
   _moveOn(attempt) {
     if (!attempt.hasMissed && !attempt.isHinted) this._preferred = this.choose(attempt.target);
     attempt.hasMissed = true;
@@ -196,7 +196,7 @@ class Router {
   _freeDescriptors() {
     this._shortageEndsAt = now() + SHORTAGE_LASTS_MS;
     this.connections.closeIdle();
-    for (const attempt of this.connections.tries) {
+    for (const attempt of this.connections.attempts) {
       if (attempt.hasMissed || attempt.isLongWait) attempt.hangUp();
     }
   }

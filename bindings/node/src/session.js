@@ -8,7 +8,7 @@ const { now } = require("./clock.js");
 const { closed, lost, nameFailedAcquire, nameLoss } = require("./errors.js");
 const { Lease } = require("./lease.js");
 const { DEFAULT_TTL_MS, numberIn, readConfig } = require("./options.js");
-const { Turns } = require("./turns.js");
+const { AsyncSemaphore } = require("./semaphore.js");
 
 class Session {
   /**
@@ -18,7 +18,7 @@ class Session {
   constructor(lease) {
     this._lease = lease;
     this._changes = new Changes(lease);
-    this._turn = new Turns(1);
+    this._turn = new AsyncSemaphore(1);
   }
 
   /** @param {readonly string[]} nodes */

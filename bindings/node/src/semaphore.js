@@ -5,7 +5,7 @@ const { onAbort } = require("./abort.js");
 
 /** @typedef {import("./abort.js").Scope} Scope */
 
-class Turns {
+class AsyncSemaphore {
   /** @param {number} count */
   constructor(count) {
     this._free = count;
@@ -65,4 +65,4 @@ class Turns {
   }
 }
 
-module.exports = { Turns };
+module.exports = { AsyncSemaphore };
