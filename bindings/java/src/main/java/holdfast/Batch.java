@@ -12,22 +12,22 @@ final class Batch {
   /** The failure of an attempt whose batch was rejected. The node may still be healthy. */
   static final Throwable REFUSED = new IOException("the batch was refused");
 
-  private final List<Try> changes;
+  private final List<Attempt> changes;
   private final Runnable onRefusal;
-  private final Try carrier;
+  private final Attempt carrier;
   private int wanted; // how many changes still need the response
 
   /** The attempts must be unfinished, and have the same target. */
-  Batch(List<Try> changes, Runnable onRefusal) {
+  Batch(List<Attempt> changes, Runnable onRefusal) {
     this.changes = changes;
     this.onRefusal = onRefusal;
     var body = Map.of("changes", changes.stream().map(each -> each.request.inBatch()).toList());
-    carrier = new Try(changes.get(0).target, new Request("POST", "/v1/batch", body, 0));
+    carrier = new Attempt(changes.get(0).target, new Request("POST", "/v1/batch", body, 0));
     wanted = changes.size();
   }
 
   void send(Connections connections) {
-    for (Try change : changes) {
+    for (Attempt change : changes) {
       change.carrier = carrier;
       change.scope.onEnd(() -> {
         if (--wanted == 0) {
@@ -43,7 +43,7 @@ final class Batch {
     if (error == null && answer.error() == null) {
       List<Answer> results = answer.objects("results");
       for (int i = 0; i < changes.size(); i++) {
-        Try change = changes.get(i);
+        Attempt change = changes.get(i);
         try {
           change.succeed(results.get(i).readResult(change.request));
         } catch (Answer.Unusable unusable) {

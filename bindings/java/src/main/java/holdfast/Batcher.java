@@ -22,15 +22,15 @@ final class Batcher {
 
   private final Connections connections;
   private final Map<Target, Long> pausedUntilMs = new HashMap<>();
-  private final List<Try> pending = new ArrayList<>(); // all for the same target
-  private final Set<Try> inFlight = new LinkedHashSet<>(); // including the pending ones
+  private final List<Attempt> pending = new ArrayList<>(); // all for the same target
+  private final Set<Attempt> inFlight = new LinkedHashSet<>(); // including the pending ones
   private int pendingBytes;
 
   Batcher(Connections connections) {
     this.connections = connections;
   }
 
-  void send(Try attempt) {
+  void send(Attempt attempt) {
     if (!isBusy() || isPaused(attempt.target)) {
       connections.send(attempt);
     } else {
@@ -50,7 +50,7 @@ final class Batcher {
   }
 
   /** Adds a change to the pending batch. One that is too large to share a batch is sent alone. */
-  private void add(Try attempt) {
+  private void add(Attempt attempt) {
     int bytes = attempt.request.text().getBytes(StandardCharsets.UTF_8).length;
     if (pending.isEmpty()) {
       Loop.MAIN.execute(this::flush);
@@ -63,7 +63,7 @@ final class Batcher {
   }
 
   private void flush() {
-    List<Try> changes = pending.stream().filter(Try::isUnderWay).toList();
+    List<Attempt> changes = pending.stream().filter(Attempt::isUnderWay).toList();
     pending.clear();
     pendingBytes = 0;
     if (changes.size() == 1) {

@@ -15,11 +15,12 @@ final class Cell {
 
   static {
     // Preload classes: loading from a directory needs a descriptor, and the JVM tries only once.
-    List.of(Answer.class, Batch.class, BatchSupport.class, DistributedLock.class, Grant.class,
-        HoldfastException.class, Json.class, Leader.class, LeaderLoop.class, LeaderObserver.class,
-        LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class, LockLostException.class,
-        LockedWork.class, Pace.class, Race.class, Reads.class, Renewal.class, Request.class,
-        Scheduler.class, Session.class, Survey.class, ThisProcess.class, Transport.class, Try.class)
+    List.of(Answer.class, Attempt.class, Batch.class, BatchSupport.class, DistributedLock.class,
+        Grant.class, HoldfastException.class, Json.class, Leader.class, LeaderLoop.class,
+        LeaderObserver.class, LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class,
+        LockLostException.class, LockedWork.class, Pace.class, Race.class, Reads.class,
+        Renewal.class, Request.class, Scheduler.class, Session.class, Survey.class,
+        ThisProcess.class, Transport.class)
         .forEach(Class::getNestMembers);
   }
 
@@ -31,8 +32,8 @@ final class Cell {
   /** Ends when the client closes, which cancels all requests. */
   final Scope scope = new Scope();
 
-  private final Turns openings = new Turns(MAX_OPENINGS);
-  private final Turns briefRequests = new Turns(MAX_BRIEF_REQUESTS);
+  private final AsyncSemaphore openings = new AsyncSemaphore(MAX_OPENINGS);
+  private final AsyncSemaphore briefRequests = new AsyncSemaphore(MAX_BRIEF_REQUESTS);
   private CompletableFuture<Void> survey;
   private String id;
 
@@ -59,7 +60,8 @@ final class Cell {
 
   CompletableFuture<Answer> ask(Request request, Scope caller) {
     return request.isLongWait() ? race(request, caller)
-        : briefRequests.run(caller, Pace.beatMs(request.ttlMs), () -> race(request, caller));
+        : briefRequests.run(caller, Pace.attemptTimeoutMs(request.ttlMs),
+            () -> race(request, caller));
   }
 
   /** Reads from the client's own cell. The first read binds the client to a cell. */

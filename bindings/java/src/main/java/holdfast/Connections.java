@@ -13,15 +13,15 @@ import javax.net.ssl.SSLContext;
 
 /** A pool of connections to all addresses, and the attempts that are in flight on them. */
 final class Connections {
-  private static final long LONGEST_TRY_MS = 30_000;
-  private static final int FEW_TRIES = 8;
+  private static final long LONGEST_ATTEMPT_MS = 30_000;
+  private static final int FEW_ATTEMPTS = 8;
 
   private final Credentials credentials;
   private final Workers workers;
   private final Executor loop;
   private final LeaderHint hint;
   private final Map<String, Transport> transports = new HashMap<>(); // keyed by Endpoint.tlsName
-  private final Set<Try> underWay = new HashSet<>();
+  private final Set<Attempt> underWay = new HashSet<>();
   private long respondedAtMs = Long.MIN_VALUE;
   private boolean isClosed;
 
@@ -34,14 +34,14 @@ final class Connections {
     transportFor(first); // building the first one is slow, and would block the loop
   }
 
-  Try send(Target target, Request request) {
-    return send(new Try(target, request));
+  Attempt send(Target target, Request request) {
+    return send(new Attempt(target, request));
   }
 
-  Try send(Try attempt) {
+  Attempt send(Attempt attempt) {
     final Target target = attempt.target;
     final Request request = attempt.request;
-    Scope scope = attempt.scope.endAfter(LONGEST_TRY_MS, () -> Try.HUNG_UP);
+    Scope scope = attempt.scope.endAfter(LONGEST_ATTEMPT_MS, () -> Attempt.HUNG_UP);
     underWay.add(attempt);
     if (isClosed) {
       attempt.hangUp();
@@ -54,7 +54,7 @@ final class Connections {
   }
 
   /** Drops idle connections, which may be dead too, unless one worked or the delay is local. */
-  void dialAnewAfter(Try overdue) {
+  void reconnectAfter(Attempt overdue) {
     if (respondedAtMs <= overdue.sentMs && !workers.isBehind()) {
       // A new transport needs a thread, whereas the old one can open connections without one.
       retire(each -> each.mayHaveIdleConnections() && Threads.canStart());
@@ -64,7 +64,7 @@ final class Connections {
   /** True if an attempt would need a TLS handshake while the HTTP threads are already behind. */
   boolean wouldAddToBacklog(Target target) {
     Transport transport = transports.get(target.endpoint().tlsName);
-    return target.endpoint().usesTls() && underWay.size() >= FEW_TRIES && workers.isBehind()
+    return target.endpoint().usesTls() && underWay.size() >= FEW_ATTEMPTS && workers.isBehind()
         && (transport == null || !transport.mayHaveIdleConnections());
   }
 
@@ -72,8 +72,8 @@ final class Connections {
     retire(Transport::mayHaveIdleConnections);
   }
 
-  void hangUp(Predicate<Try> which) {
-    underWay.stream().filter(which).toList().forEach(Try::hangUp);
+  void hangUp(Predicate<Attempt> which) {
+    underWay.stream().filter(which).toList().forEach(Attempt::hangUp);
   }
 
   void close() {
@@ -82,11 +82,11 @@ final class Connections {
     retire(each -> true);
   }
 
-  private void finish(Try attempt, Transport.Response response, Throwable error) {
+  private void finish(Attempt attempt, Transport.Response response, Throwable error) {
     underWay.remove(attempt);
     if (error != null) {
       // If the client cancelled the attempt, report that instead of the JDK's resulting error.
-      attempt.fail(attempt.scope.reason() == Try.HUNG_UP ? Try.HUNG_UP
+      attempt.fail(attempt.scope.reason() == Attempt.HUNG_UP ? Attempt.HUNG_UP
           : new IOException(attempt.target + ": " + HoldfastException.describe(error), error));
       return;
     }

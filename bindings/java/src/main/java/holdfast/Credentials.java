@@ -66,7 +66,7 @@ final class Credentials {
         textOf(config.key, "the key (HOLDFAST_KEY)"));
     // Keep the old certificate if its dates are better: the issuer's clock may be ahead.
     if (!read.equals(contents) && (contents.isEmpty() || config.cert == null
-        || worth(read.get(1)) >= worth(contents.get(1)))) {
+        || validityRank(read.get(1)) >= validityRank(contents.get(1)))) {
       var made = SSLContext.getInstance("TLS");
       made.init(config.cert == null ? null : keys(read.get(1), read.get(2)),
           config.caCert == null ? null : trust(read.get(0)), null);
@@ -76,7 +76,7 @@ final class Credentials {
   }
 
   /** Returns 0 if not yet valid, 1 if expired (it can still renew leases, A11), 2 if valid. */
-  private static int worth(String pem) throws IOException, GeneralSecurityException {
+  private static int validityRank(String pem) throws IOException, GeneralSecurityException {
     var chain = Stream.of(Pem.certificates(pem)).map(X509Certificate.class::cast).toList();
     var now = new Date();
     return chain.stream().anyMatch(each -> now.before(each.getNotBefore())) ? 0

@@ -23,7 +23,7 @@ public final class Holdfast implements AutoCloseable {
 
   private final Session session;
   private final Lease lease;
-  private final Turns turn = new Turns(1);
+  private final AsyncSemaphore turn = new AsyncSemaphore(1);
 
   /** Opens a session, given the endpoints of some nodes or of a load balancer. */
   public Holdfast(List<String> nodes, Duration ttl) throws Refused, InterruptedException {

@@ -80,7 +80,7 @@ final class LeaderHint {
   private void check(Target target, String address, String id) {
     checking = target;
     namesAnother = false;
-    Try attempt = Survey.askForStatus(router, target);
+    Attempt attempt = Survey.askForStatus(router, target);
     attempt.answer.whenComplete((status, error) -> {
       checking = null;
       if (status != null && status.text("cell").equals(id) && !namesAnother) {

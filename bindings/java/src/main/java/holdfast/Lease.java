@@ -36,7 +36,7 @@ final class Lease {
   final Terms terms;
   final String id;
   final String path;
-  final long beatMs;
+  final long attemptTimeoutMs;
 
   /** The tokens that were returned to the application. Callers' threads only read this set. */
   final Set<String> tokens = ConcurrentHashMap.newKeySet();
@@ -67,7 +67,7 @@ final class Lease {
     this.forOneHold = forOneHold;
     id = opened.text("session");
     path = "/v1/sessions/" + id;
-    beatMs = Pace.beatMs(terms.ttlMs());
+    attemptTimeoutMs = Pace.attemptTimeoutMs(terms.ttlMs());
     extend(opened);
   }
 

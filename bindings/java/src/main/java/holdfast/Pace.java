@@ -12,7 +12,7 @@ final class Pace {
   private Pace() {}
 
   /** Returns how long an attempt may go without a response before it is overdue. */
-  static long beatMs(long ttlMs) {
+  static long attemptTimeoutMs(long ttlMs) {
     return Math.min(ttlMs / 20, 1000);
   }
 
@@ -21,8 +21,8 @@ final class Pace {
    * a short TTL would make every commit of a distant cell overdue, and drop the hint. Without a
    * hint, the attempt may have reached a hung follower, so the retry must not be delayed.
    */
-  static long firstBeatMs(long ttlMs, boolean hasHint) {
-    return hasHint ? Math.max(beatMs(ttlMs), 500) : beatMs(ttlMs);
+  static long firstAttemptTimeoutMs(long ttlMs, boolean hasHint) {
+    return hasHint ? Math.max(attemptTimeoutMs(ttlMs), 500) : attemptTimeoutMs(ttlMs);
   }
 
   /** Randomizes a delay, so that round-robin balancing can't always pick the same hung node. */
@@ -30,7 +30,7 @@ final class Pace {
     return ThreadLocalRandom.current().nextLong(ms / 2, ms + 1);
   }
 
-  static long pauseMs(int failures, long beatMs) {
-    return jitter(Math.min(FIRST_PAUSE_MS << Math.min(failures, 10), beatMs));
+  static long pauseMs(int failures, long attemptTimeoutMs) {
+    return jitter(Math.min(FIRST_PAUSE_MS << Math.min(failures, 10), attemptTimeoutMs));
   }
 }

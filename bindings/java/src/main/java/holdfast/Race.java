@@ -18,33 +18,33 @@ import javax.net.ssl.SSLException;
 final class Race {
   // An attempt that its caller cancels sooner than this doesn't count as overdue.
   private static final long SHORTEST_PATIENCE_MS = 20;
-  private static final int MAX_BEATS_BEHIND = 10;
+  private static final int MAX_TIMEOUTS_BEHIND = 10;
   private static final long LINGER_MS = 5000; // a detached attempt may keep a Transport open
 
   private final Router router;
   private final Request request;
-  private final long beatMs;
+  private final long attemptTimeoutMs;
   private final long beganMs = Clock.nowMs();
   private final CompletableFuture<Answer> result = new CompletableFuture<>();
   private final Map<Target, Throwable> failures = new HashMap<>();
-  private final Set<Try> underWay = new HashSet<>();
-  private Try latest;
+  private final Set<Attempt> underWay = new HashSet<>();
+  private Attempt latest;
   private int pauses;
-  private int doubted;
+  private int rejections;
   private boolean awaitsLateAnswer;
   private Future<?> timer = CompletableFuture.completedFuture(null);
 
   Race(Router router, Request request) {
     this.router = router;
     this.request = request;
-    beatMs = Pace.beatMs(request.ttlMs);
+    attemptTimeoutMs = Pace.attemptTimeoutMs(request.ttlMs);
   }
 
   /** The caller must end the scope, at the latest when it has the result. */
   CompletableFuture<Answer> run(Scope scope) {
     scope.onEnd(() -> {
       timer.cancel(false);
-      router.precedence.onFinished(request);
+      router.pollThrottle.onFinished(request);
       if (!result.isDone() && latest != null && latest.isUnderWay() && request.followsHint()) {
         router.hint.dropIfAt(latest.target);
       }
@@ -72,17 +72,17 @@ final class Race {
     boolean isRetry = previous() != null;
     // The first retry after a batch is free, or one lost batch would exhaust the retry budget.
     if (!router.admits(request, isRetry && latest.carrier == null)) {
-      beginAfter(Pace.jitter(beatMs));
+      beginAfter(Pace.jitter(attemptTimeoutMs));
       return;
     }
     // A retry asks for a short wait, so that its response soon refills the retry budget.
-    Try attempt = latest == null && request.followsHint() ? router.sendFirst(request)
+    Attempt attempt = latest == null && request.followsHint() ? router.sendFirst(request)
         : router.connections.send(
             router.choose(previous()), isRetry ? request.withShortWait() : request);
     latest = attempt;
     underWay.add(attempt);
-    long usualMs = isRetry ? Pace.jitter(beatMs)
-        : Pace.firstBeatMs(request.ttlMs, router.hint.target() != null);
+    long usualMs = isRetry ? Pace.jitter(attemptTimeoutMs)
+        : Pace.firstAttemptTimeoutMs(request.ttlMs, router.hint.target() != null);
     long patienceMs = attempt.isHinted ? router.hint.patienceMs(usualMs) : usualMs;
     beginAfter(attempt.request.waitMs + patienceMs);
     attempt.answer.whenComplete((answer, error) -> {
@@ -98,7 +98,7 @@ final class Race {
   }
 
   /** Returns the attempt that the next one retries, or null. A hinted attempt doesn't count. */
-  private Try previous() {
+  private Attempt previous() {
     return latest == null || latest.isHinted ? null : latest;
   }
 
@@ -107,8 +107,8 @@ final class Race {
    * 0.5.0. This is best effort: if a proxy doesn't forward the status route, the response is
    * accepted.
    */
-  private void askForOrigin(Try attempt, Answer answer) {
-    Try status = Survey.askForStatus(router, attempt.target);
+  private void askForOrigin(Attempt attempt, Answer answer) {
+    Attempt status = Survey.askForStatus(router, attempt.target);
     underWay.add(status);
     status.answer.whenComplete((got, error) -> {
       underWay.remove(status);
@@ -116,7 +116,7 @@ final class Race {
       String flaw = origin.isEmpty() ? null : request.checkCell.apply(origin);
       if (flaw != null) {
         onFailure(attempt, new Answer.Foreign(flaw));
-      } else if (error == Try.HUNG_UP || Transport.lacksDescriptors(error)) {
+      } else if (error == Attempt.HUNG_UP || Transport.lacksDescriptors(error)) {
         onFailure(attempt, error); // a lack of descriptors must not skip the cell check
       } else {
         onAnswer(attempt, new Answer(answer.fields(), answer.sentMs(), origin));
@@ -128,7 +128,7 @@ final class Race {
   private boolean isDelayedHere() {
     boolean isPending = latest != null && latest.isUnderWay();
     long sinceMs = latest == null ? beganMs : latest.sentMs + latest.request.waitMs;
-    return Clock.nowMs() < sinceMs + MAX_BEATS_BEHIND * beatMs && (isPending
+    return Clock.nowMs() < sinceMs + MAX_TIMEOUTS_BEHIND * attemptTimeoutMs && (isPending
         ? Loop.HTTP.isBehind() : router.connections.wouldAddToBacklog(router.choose(previous())));
   }
 
@@ -137,12 +137,12 @@ final class Race {
     timer = Loop.after(ms, this::begin);
   }
 
-  private void leave(Try attempt) {
+  private void leave(Attempt attempt) {
     if (request.opensSession()) {
-      router.keepOrphan(attempt); // so that its lease can be kept or closed
+      router.keepDetached(attempt); // so that its lease can be kept or closed
     } else if (result.isDone() && !attempt.request.isLongWait()) {
-      router.keepOrphan(attempt); // so that its connection returns to the pool
-      attempt.scope.endAfter(LINGER_MS, () -> Try.HUNG_UP);
+      router.keepDetached(attempt); // so that its connection returns to the pool
+      attempt.scope.endAfter(LINGER_MS, () -> Attempt.HUNG_UP);
     } else {
       attempt.hangUp();
     }
@@ -155,7 +155,7 @@ final class Race {
     }
   }
 
-  private void onAnswer(Try attempt, Answer answer) {
+  private void onAnswer(Attempt attempt, Answer answer) {
     String flaw = request.check.apply(answer);
     if (awaitsLateAnswer && flaw == null && answer.error() == null) {
       awaitsLateAnswer = false;
@@ -167,9 +167,9 @@ final class Race {
     }
     if (flaw != null) {
       onFailure(attempt, new Answer.Unusable(flaw));
-    } else if (attempt.isHinted && doubts(answer.error())) {
+    } else if (attempt.isHinted && mayBeAcceptedElsewhere(answer.error())) {
       onFailure(attempt, answer.error()); // the preferred address may still accept this client
-    } else if (doubts(answer.error()) && takeChance()) {
+    } else if (mayBeAcceptedElsewhere(answer.error()) && takeRejectionRetry()) {
       router.connections.closeIdle();
       onFailure(attempt, answer.error());
     } else if (!result.isDone()) {
@@ -179,16 +179,16 @@ final class Race {
   }
 
   /** With cell:ID, a rejection may come from another cell, so allow a few more attempts. */
-  private boolean takeChance() {
-    return !router.named.isEmpty() && ++doubted <= router.targets().size() + 3;
+  private boolean takeRejectionRetry() {
+    return !router.named.isEmpty() && ++rejections <= router.targets().size() + 3;
   }
 
-  private boolean doubts(HoldfastException refusal) {
+  private boolean mayBeAcceptedElsewhere(HoldfastException refusal) {
     return refusal != null && refusal.code.matches(
         "unknownHost|unauthenticated" + (request.opensSession() ? "|permissionDenied" : ""));
   }
 
-  private void onFailure(Try attempt, Throwable error) {
+  private void onFailure(Attempt attempt, Throwable error) {
     if (result.isDone()) {
       return;
     }
@@ -201,17 +201,17 @@ final class Race {
     }
     router.onFailure(attempt, error, router.connections);
     if (Transport.lacksDescriptors(error)) {
-      router.precedence.onLackOfDescriptors(request);
+      router.pollThrottle.onLackOfDescriptors(request);
     }
     failures.put(attempt.target, error);
     if (attempt == latest) {
-      beginAfter(attempt.isHinted ? 0 : Pace.pauseMs(pauses++, beatMs));
+      beginAfter(attempt.isHinted ? 0 : Pace.pauseMs(pauses++, attemptTimeoutMs));
     }
     // Fail at once if TLS was rejected and no address has responded, since retrying won't help.
     List<Throwable> all = router.targets().stream().map(failures::get).toList();
     if (request.failsOnTls
         && all.stream().noneMatch(each -> each == null || each instanceof Answer.Unusable)) {
-      all.stream().filter(Race::isTlsRefusal).findFirst().filter(why -> !takeChance())
+      all.stream().filter(Race::isTlsRefusal).findFirst().filter(why -> !takeRejectionRetry())
           .ifPresent(why -> result.completeExceptionally(HoldfastException.unavailable(why)));
     }
   }

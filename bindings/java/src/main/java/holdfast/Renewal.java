@@ -7,12 +7,12 @@ import java.util.Set;
 /** One attempt to renew one or more leases. */
 final class Renewal {
   // Within this many attempt timeouts of the lease's deadline, retry twice as fast.
-  private static final int HURRY_WITHIN_BEATS = 4;
+  private static final int HURRY_WITHIN_TIMEOUTS = 4;
 
   final List<Lease> leases;
   final boolean isBatch;
-  final long beatMs;
-  final Try attempt;
+  final long attemptTimeoutMs;
+  final Attempt attempt;
 
   /** The number of earlier attempts for its first lease. */
   final int misses;
@@ -31,15 +31,18 @@ final class Renewal {
   Renewal(Connections connections, Endpoint.Target target, List<Lease> leases, boolean isBatch) {
     this.leases = leases;
     this.isBatch = isBatch;
-    beatMs = leases.stream().mapToLong(lease -> lease.beatMs).min().orElseThrow();
+    attemptTimeoutMs =
+        leases.stream().mapToLong(lease -> lease.attemptTimeoutMs).min().orElseThrow();
     misses = leases.get(0).misses;
     tokens = leases.stream().map(lease -> Set.copyOf(lease.tokens)).toList();
     List<String> ids = leases.stream().map(lease -> lease.id).toList();
     attempt = connections.send(target, isBatch
         ? new Request("POST", "/v1/renew", Map.of("sessions", ids), 0)
         : new Request("POST", leases.get(0).path + "/renew", Map.of(), 0));
-    boolean hurries = leases.get(0).deadlineMs() < attempt.sentMs + HURRY_WITHIN_BEATS * beatMs;
-    untilMs = attempt.sentMs + (misses > 0 ? Pace.jitter(hurries ? beatMs / 2 : beatMs) : beatMs);
+    boolean hurries =
+        leases.get(0).deadlineMs() < attempt.sentMs + HURRY_WITHIN_TIMEOUTS * attemptTimeoutMs;
+    untilMs = attempt.sentMs + (misses > 0
+        ? Pace.jitter(hurries ? attemptTimeoutMs / 2 : attemptTimeoutMs) : attemptTimeoutMs);
   }
 
   /** Applies each lease's result. Returns the results that neither renew nor end a lease. */

@@ -21,7 +21,7 @@ import java.util.concurrent.Future;
  */
 final class Renewer {
   private static final int MAX_BATCH = 1000;
-  private static final int MAX_BEAT_RATIO = 4; // a batch may be too slow for a short TTL
+  private static final int MAX_TIMEOUT_RATIO = 4; // a batch may be too slow for a short TTL
   // Limits on current renewals. While the cell is unresponsive, more would only add handshakes.
   private static final Width USUAL_WIDTH = new Width(4, 64);
   private static final Width SILENT_WIDTH = new Width(1, 4);
@@ -32,10 +32,10 @@ final class Renewer {
   private static final long STALL_MS = 50;
   private static final long CATCH_UP_MS = 20;
   private static final long KEEP_ALIVE_MS = 30_000; // newer JDKs' idle timeout for connections
-  private static final int MAX_BEATS_BEHIND = 4; // of about ten until the lease's deadline
-  private static final int WARN_AFTER_BEATS = 2;
-  private static final int YIELD_DESCRIPTOR_AFTER_BEATS = 4;
-  private static final int RIGHT_OF_WAY_BEATS = 10; // or until a renewal succeeds
+  private static final int MAX_TIMEOUTS_BEHIND = 4; // of about ten until the lease's deadline
+  private static final int WARN_AFTER_TIMEOUTS = 2;
+  private static final int CANCEL_AFTER_TIMEOUTS = 4;
+  private static final int YIELD_FOR_TIMEOUTS = 10; // or until a renewal succeeds
 
   private record Width(int batches, int singles) {}
 
@@ -111,7 +111,7 @@ final class Renewer {
         continue;
       }
       if (isDelayedHere(renewal, nowMs)) {
-        renewal.untilMs = nowMs + renewal.beatMs / 4;
+        renewal.untilMs = nowMs + renewal.attemptTimeoutMs / 4;
       } else if (current.remove(renewal) && underWay.contains(renewal)) {
         router.onOverdue(renewal.attempt, connections);
         noteMiss(renewal);
@@ -127,9 +127,9 @@ final class Renewer {
 
   /** True if this process's HTTP threads are behind, so a retry would only add a handshake. */
   private static boolean isDelayedHere(Renewal renewal, long nowMs) {
-    Try attempt = renewal.attempt;
+    Attempt attempt = renewal.attempt;
     return attempt.isUnderWay() && attempt.target.endpoint().usesTls() && Loop.RENEWALS.isBehind()
-        && nowMs < attempt.sentMs + MAX_BEATS_BEHIND * renewal.beatMs;
+        && nowMs < attempt.sentMs + MAX_TIMEOUTS_BEHIND * renewal.attemptTimeoutMs;
   }
 
   private boolean isNeeded(Renewal renewal, long nowMs) {
@@ -147,14 +147,16 @@ final class Renewer {
     for (Lease lease : leases) {
       boolean isDue = nowMs >= lease.renewAtMs;
       nextMs = Math.min(nextMs,
-          Math.min(lease.endMs(), isDue ? nowMs + lease.beatMs / 2 : lease.renewAtMs));
-      isLate |= lease.misses > 0 && nowMs >= lease.renewAtMs + WARN_AFTER_BEATS * lease.beatMs;
+          Math.min(lease.endMs(), isDue ? nowMs + lease.attemptTimeoutMs / 2 : lease.renewAtMs));
+      isLate |= lease.misses > 0
+          && nowMs >= lease.renewAtMs + WARN_AFTER_TIMEOUTS * lease.attemptTimeoutMs;
       if (nowMs >= (lease.sentMs + lease.renewAtMs) / 2 && !current.contains(lease.renewal)) {
         (isDue ? due : nearlyDue).add(lease);
       }
     }
     // Each attempt lowers a lease's priority, so that failing leases don't delay the others.
-    due.sort(Comparator.comparingLong(lease -> -lease.deadlineMs() - lease.misses * lease.beatMs));
+    due.sort(Comparator.comparingLong(
+        lease -> -lease.deadlineMs() - lease.misses * lease.attemptTimeoutMs));
     if (isLate) {
       log.overdue(router.lastFailure);
     }
@@ -169,7 +171,8 @@ final class Renewer {
       boolean isBatch = supportOf(target).takesBatches();
       // Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
       long young = current.stream()
-          .filter(each -> !each.isAnswered && nowMs < each.attempt.sentMs + first.beatMs).count();
+          .filter(each -> !each.isAnswered && nowMs < each.attempt.sentMs + first.attemptTimeoutMs)
+          .count();
       if (young >= (isBatch ? width.batches : width.singles)) {
         return;
       }
@@ -181,7 +184,7 @@ final class Renewer {
   }
 
   /** Stays with the connected address, even if other requests change the preferred one. */
-  private Target choose(Try previous) {
+  private Target choose(Attempt previous) {
     boolean stays = connected != null && router.targets().contains(connected)
         && (previous == null || !previous.target.equals(connected));
     return stays ? connected : router.choose(previous);
@@ -207,7 +210,7 @@ final class Renewer {
 
   private static void fill(List<Lease> batch, List<Lease> queue) {
     for (int i = queue.size() - 1; i >= 0 && batch.size() < MAX_BATCH; i--) {
-      if (queue.get(i).beatMs <= MAX_BEAT_RATIO * batch.get(0).beatMs) {
+      if (queue.get(i).attemptTimeoutMs <= MAX_TIMEOUT_RATIO * batch.get(0).attemptTimeoutMs) {
         batch.add(queue.remove(i));
       }
     }
@@ -227,7 +230,7 @@ final class Renewer {
         onAnswer(renewal, answer);
       } else {
         Throwable why = error == null ? answer.error() : error;
-        if (!renewal.isProbe && why != Try.HUNG_UP) {
+        if (!renewal.isProbe && why != Attempt.HUNG_UP) {
           taken.forEach(lease -> lease.failure = why);
         }
         onFailure(renewal, why);
@@ -255,7 +258,7 @@ final class Renewer {
     width = USUAL_WIDTH;
     connected = renewal.attempt.target;
     router.onAnswer(renewal.attempt, true);
-    router.stopGivingWay();
+    router.stopYielding();
     if (renewal.isProbe && !renewal.isBatch) {
       address.onOnlySingleAnswered();
     }
@@ -267,19 +270,19 @@ final class Renewer {
   }
 
   private void onFailure(Renewal renewal, Throwable error) {
-    Try attempt = renewal.attempt;
+    Attempt attempt = renewal.attempt;
     if (renewal.isBatch && BatchSupport.isRefusal(error)) {
       supportOf(attempt.target).onBatchRefused();
       current.remove(renewal);
       renewal.leases.stream().filter(lease -> lease.renewal == renewal)
           .forEach(lease -> lease.renewal = null);
       wakeBy(0);
-    } else if (!renewal.isProbe && error != Try.HUNG_UP) {
+    } else if (!renewal.isProbe && error != Attempt.HUNG_UP) {
       router.onFailure(attempt, error, connections);
       noteMiss(renewal);
       pause(renewal);
-      if (Transport.lacksDescriptors(error) && !router.isGivingWay()) {
-        router.giveWay(RIGHT_OF_WAY_BEATS * renewal.beatMs);
+      if (Transport.lacksDescriptors(error) && !router.isYielding()) {
+        router.yieldToRenewer(YIELD_FOR_TIMEOUTS * renewal.attemptTimeoutMs);
       } else if (Transport.lacksDescriptors(error)) {
         yieldDescriptors(attempt);
       } else if (renewal.isBatch && BatchSupport.mayBeRefusal(error)) {
@@ -288,10 +291,10 @@ final class Renewer {
     }
   }
 
-  private void yieldDescriptors(Try failed) {
-    connections.dialAnewAfter(failed);
+  private void yieldDescriptors(Attempt failed) {
+    connections.reconnectAfter(failed);
     for (Renewal old : underWay) {
-      if (failed.sentMs >= old.attempt.sentMs + YIELD_DESCRIPTOR_AFTER_BEATS * old.beatMs) {
+      if (failed.sentMs >= old.attempt.sentMs + CANCEL_AFTER_TIMEOUTS * old.attemptTimeoutMs) {
         old.attempt.hangUp();
       }
     }
@@ -306,7 +309,7 @@ final class Renewer {
 
   /** Backs off after a failure. The renewal stays current meanwhile, which limits retries. */
   private void pause(Renewal renewal) {
-    renewal.untilMs = Clock.nowMs() + Pace.pauseMs(renewal.misses, renewal.beatMs);
+    renewal.untilMs = Clock.nowMs() + Pace.pauseMs(renewal.misses, renewal.attemptTimeoutMs);
     wakeBy(renewal.untilMs);
   }
 

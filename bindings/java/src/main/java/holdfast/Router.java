@@ -13,7 +13,7 @@ final class Router {
   // The retry budget, a token bucket. Each retry may need a handshake, which slows other requests.
   private static final int MAX_RETRIES = 32;
   private static final double RETRIES_PER_MS = 0.01;
-  private static final int MAX_ORPHANS = 64;
+  private static final int MAX_DETACHED = 64;
   private static final long SHORTAGE_MS = 60_000;
   private static final int LONG_WAITS_IN_A_SHORTAGE = 8;
 
@@ -28,22 +28,22 @@ final class Router {
   /** The acquires that are under way and the observers that are waiting, the oldest first. */
   final Set<Object> waiters = new LinkedHashSet<>();
 
-  final Precedence precedence = new Precedence();
+  final PollThrottle pollThrottle = new PollThrottle();
 
   /** The last attempt's error, cleared by any response. */
   volatile Throwable lastFailure;
 
   private final Batcher batcher;
-  private final Set<Try> orphans = new LinkedHashSet<>();
+  private final Set<Attempt> detached = new LinkedHashSet<>();
   private final Map<Target, Long> renewedAtMs = new HashMap<>();
   private Target preferred;
   private long answeredAtMs = Long.MIN_VALUE;
   private boolean isSilent;
-  private boolean hasMetStranger; // another cell may have responded since the last success
+  private boolean hasMetOtherCell; // another cell may have responded since the last success
   private double retries = MAX_RETRIES;
   private long refilledAtMs;
   private long shortageUntilMs;
-  private long givesWayUntilMs;
+  private long yieldsUntilMs;
 
   Router(List<Endpoint> endpoints, Credentials credentials, String named, Supplier<String> cellId) {
     this.named = named;
@@ -60,7 +60,7 @@ final class Router {
   }
 
   /** True for another cell's response, and for a rejection that may come from another cell. */
-  private boolean mayBeStranger(Try attempt, Throwable error) {
+  private boolean mayBeOtherCell(Attempt attempt, Throwable error) {
     Answer answer = attempt.answer.exceptionally(failed -> null).getNow(null);
     return !named.isEmpty() && (error instanceof Answer.Foreign || answer != null
         && HoldfastException.hasCode(answer.error(), "unknownHost", "unauthenticated"));
@@ -71,7 +71,7 @@ final class Router {
   }
 
   /** Returns the preferred address, or the next one if `previous` (nullable) went there. */
-  Target choose(Try previous) {
+  Target choose(Attempt previous) {
     List<Target> all = targets();
     int at = preferred == null ? 0 : Math.max(indexOf(preferred, all), 0);
     boolean movesOn = previous != null && indexOf(previous.target, all) == at;
@@ -79,10 +79,10 @@ final class Router {
   }
 
   /** Sends a first attempt, to the leader hint if there is one. A change may be batched. */
-  Try sendFirst(Request request) {
+  Attempt sendFirst(Request request) {
     Target usual = choose(null);
     Target leader = hint.target();
-    var attempt = new Try(leader == null ? usual : leader, request);
+    var attempt = new Attempt(leader == null ? usual : leader, request);
     attempt.isHinted = !attempt.target.equals(usual);
     if (request.beginsChange) {
       batcher.send(attempt);
@@ -98,7 +98,7 @@ final class Router {
     retries = Math.min(retries + (nowMs - refilledAtMs) * RETRIES_PER_MS, MAX_RETRIES);
     refilledAtMs = nowMs;
     int cost = isRetry || isSilent ? 1 : 0;
-    if (retries < cost || isGivingWay() || precedence.postpones(request)) {
+    if (retries < cost || isYielding() || pollThrottle.postpones(request)) {
       return false;
     }
     retries -= cost;
@@ -106,17 +106,17 @@ final class Router {
   }
 
   /** Pauses all requests except renewals, so that the renewer can get a file descriptor. */
-  void giveWay(long ms) {
-    givesWayUntilMs = Clock.nowMs() + ms;
+  void yieldToRenewer(long ms) {
+    yieldsUntilMs = Clock.nowMs() + ms;
     connections.hangUp(each -> true);
   }
 
-  boolean isGivingWay() {
-    return Clock.nowMs() < givesWayUntilMs;
+  boolean isYielding() {
+    return Clock.nowMs() < yieldsUntilMs;
   }
 
-  void stopGivingWay() {
-    givesWayUntilMs = 0;
+  void stopYielding() {
+    yieldsUntilMs = 0;
   }
 
   boolean isShortOfDescriptors() {
@@ -129,12 +129,12 @@ final class Router {
         || waiters.stream().limit(LONG_WAITS_IN_A_SHORTAGE).anyMatch(waiter::equals);
   }
 
-  boolean hasAnswerSince(Try attempt) {
+  boolean hasAnswerSince(Attempt attempt) {
     return answeredAtMs > attempt.sentMs;
   }
 
   /** Records a response. Only an address that has renewed a lease becomes the preferred one. */
-  void onAnswer(Try attempt, boolean hasRenewed) {
+  void onAnswer(Attempt attempt, boolean hasRenewed) {
     if (!attempt.isHinted) {
       answeredAtMs = Clock.nowMs();
       if (hasRenewed) {
@@ -143,18 +143,18 @@ final class Router {
       }
     }
     isSilent = false;
-    hasMetStranger = false;
+    hasMetOtherCell = false;
     lastFailure = null;
     retries += attempt.hasMissed ? 0 : 1; // only timely responses earn a retry
   }
 
-  void onOverdue(Try attempt, Connections pool) {
+  void onOverdue(Attempt attempt, Connections pool) {
     if (attempt.isHinted) {
       attempt.miss(); // it says nothing about the preferred address
       return;
     }
     isSilent |= !hasAnswerSince(attempt);
-    pool.dialAnewAfter(attempt);
+    pool.reconnectAfter(attempt);
     // An address that has renewed a lease since is only slow. Switching would cost handshakes.
     if (renewedAtMs.getOrDefault(attempt.target, Long.MIN_VALUE) <= attempt.sentMs) {
       moveOn(attempt);
@@ -162,22 +162,22 @@ final class Router {
     attempt.miss();
   }
 
-  void onFailure(Try attempt, Throwable error, Connections pool) {
-    if (error == Try.HUNG_UP) {
+  void onFailure(Attempt attempt, Throwable error, Connections pool) {
+    if (error == Attempt.HUNG_UP) {
       return;
     }
     hint.dropIfAt(attempt.target);
     if (attempt.isHinted && !Transport.lacksDescriptors(error)) {
       return;
     }
-    if (error instanceof Answer.Foreign || mayBeStranger(attempt, error)) {
+    if (error instanceof Answer.Foreign || mayBeOtherCell(attempt, error)) {
       pool.closeIdle(); // a load balancer may route a new connection to another node
     }
-    if (mayBeStranger(attempt, error)) {
-      hasMetStranger = true;
+    if (mayBeOtherCell(attempt, error)) {
+      hasMetOtherCell = true;
       lastFailure = error;
     }
-    lastFailure = hasMetStranger ? lastFailure : error; // a wrong-cell error explains more
+    lastFailure = hasMetOtherCell ? lastFailure : error; // a wrong-cell error explains more
     if (Transport.lacksDescriptors(error)) {
       // Free descriptors for renewals. Waiters keep their places in the cell's queues.
       shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;
@@ -189,15 +189,15 @@ final class Router {
   }
 
   /** Lets an attempt continue after its request. Above the limit, cancels the oldest one. */
-  void keepOrphan(Try attempt) {
-    orphans.add(attempt);
-    attempt.scope.onEnd(() -> orphans.remove(attempt));
-    if (orphans.size() > MAX_ORPHANS) {
-      orphans.iterator().next().hangUp();
+  void keepDetached(Attempt attempt) {
+    detached.add(attempt);
+    attempt.scope.onEnd(() -> detached.remove(attempt));
+    if (detached.size() > MAX_DETACHED) {
+      detached.iterator().next().hangUp();
     }
   }
 
-  private void moveOn(Try attempt) {
+  private void moveOn(Attempt attempt) {
     if (!attempt.hasMissed) {
       attempt.miss();
       preferred = choose(attempt);

@@ -39,8 +39,8 @@ final class Survey {
   }
 
   /** Asks one address for its status. A timeout is reported as a failure, not as HUNG_UP. */
-  static Try askForStatus(Router router, Endpoint.Target target) {
-    Try attempt = router.connections.send(target, STATUS);
+  static Attempt askForStatus(Router router, Endpoint.Target target) {
+    Attempt attempt = router.connections.send(target, STATUS);
     attempt.scope.endAfter(WITHIN_MS, CancellationException::new);
     return attempt;
   }
@@ -60,7 +60,7 @@ final class Survey {
   }
 
   private CompletableFuture<Answer> ask(Endpoint.Target target, Scope scope) {
-    Try attempt = router.connections.send(target, STATUS);
+    Attempt attempt = router.connections.send(target, STATUS);
     scope.onEnd(attempt::hangUp);
     return attempt.answer.handle((got, silent) -> got != null
         && router.checkFamily(got.text("cell")) == null ? got : Answer.EMPTY);

@@ -4,7 +4,7 @@ import java.io.IOException;
 import java.util.concurrent.CompletableFuture;
 
 /** One HTTP request to one address, or one change of a batch. */
-final class Try {
+final class Attempt {
   /** The failure of an attempt that the client itself has cancelled. The node may be healthy. */
   static final Throwable HUNG_UP = new IOException("no response");
 
@@ -25,9 +25,9 @@ final class Try {
   boolean isHinted;
 
   /** The batch request that carries this attempt, or null. */
-  Try carrier;
+  Attempt carrier;
 
-  Try(Endpoint.Target target, Request request) {
+  Attempt(Endpoint.Target target, Request request) {
     this.target = target;
     this.request = request;
   }

@@ -7,7 +7,7 @@ import java.util.Set;
  * Keeps polls from taking every freed file descriptor. Opening a session fails after 30 s, and a
  * new change may have a timeout, whereas a waiter keeps its place in the queue without polling.
  */
-final class Precedence {
+final class PollThrottle {
   // While another request lacks a descriptor, polls run only in one window per cycle.
   private static final long POLL_CYCLE_MS = 6000;
   private static final long POLL_WINDOW_MS = 1000; // a postponed poll retries within this time

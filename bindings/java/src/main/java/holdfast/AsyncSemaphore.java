@@ -7,11 +7,11 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
 /** A first-come, first-served semaphore that blocks no thread. */
-final class Turns {
+final class AsyncSemaphore {
   private final Queue<CompletableFuture<Void>> waiting = new ArrayDeque<>();
   private int free;
 
-  Turns(int count) {
+  AsyncSemaphore(int count) {
     free = count;
   }
 
