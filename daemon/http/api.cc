@@ -37,7 +37,7 @@ struct Route {
   Handler* handler;
 };
 
-// A test finds each of these in openapi.json, and in the table of who may call it.
+// A test checks that each route is in openapi.json, and in the table of who may call it.
 constexpr Route kRoutes[] = {
     {"POST", "/v1/sessions/{session}/acquire", post_acquire},
     {"POST", "/v1/sessions/{session}/release", post_release},
@@ -65,7 +65,7 @@ constexpr Route kRoutes[] = {
 
 constexpr Route kConsoleRoute{"GET", "/", get_console_file};
 
-// Null: there is none. No path has two methods.
+// Returns null if no route has this path. Each path has only one method.
 const Route* route_of(std::string path) {
   if (path.starts_with(kSessionsPath)) {
     const size_t begin = kSessionsPath.size();
@@ -81,7 +81,8 @@ std::optional<Answer> refuse_route(const Route* route, const Request& request) {
     return error_answer(404, "notFound", "there is no such route: /v1/openapi.json lists them");
   }
   if (route->method == (request.method == "HEAD" ? "GET" : request.method)) {
-    // Many clients send no type without a body. A browser's POST has an Origin, and is refused.
+    // Many clients omit Content-Type when there is no body. This is safe, because a browser's POST
+    // has an Origin header and was already rejected.
     if (route->handler == post_renew && request.body.empty()) return std::nullopt;
     return refuse_type(request);
   }
@@ -99,8 +100,8 @@ Answer refuse_bytes(const Fault& fault, const Request&) {
                       : error_answer(400, "invalidArgument", fault.why);
 }
 
-// A connection keeps the certificate that it began with. A pool shows a renewed one only on a new
-// connection, so the old one ends in time.
+// A connection keeps the certificate of its handshake. The node closes it shortly before that
+// certificate expires, so that the client reconnects with its renewed one.
 bool is_near_expiry(const rpc::Proof& proof) {
   constexpr int64_t kCloseBeforeExpiryMs = 30'000;
   const int64_t soon_ms = static_cast<int64_t>(wall_clock_ms()) + kCloseBeforeExpiryMs;
@@ -117,7 +118,7 @@ kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
   }
 }
 
-// Only for a caller who was let in, and who may therefore read all addresses in /v1/status.
+// Adds the Holdfast-Leader header. Only for admitted callers, who can see addresses in /v1/status.
 Answer naming_leader(const CellView& view, Answer answer) {
   const auto leader = std::ranges::find(view.members, view.leader, &base::Member::id);
   if (view.leader == view.self || leader == view.members.end()) return answer;
@@ -139,7 +140,7 @@ kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
       {.answer = respond, .refuse = refuse_bytes, .must_end = must_end, .cell = cell});
 }
 
-// For each request, because a ban also reaches connections that are open.
+// Runs for every request, because a ban also applies to connections that are already open.
 std::optional<Answer> Api::refuse_caller(const rpc::ConnectionHandle& connection,
                                          const Request& request) const {
   try {
@@ -162,10 +163,10 @@ kj::Promise<Answer> Api::answer(const std::shared_ptr<AnswerQueue::Lane>& lane, 
   if (auto refusal = refuse_route(route, request)) {
     return naming_leader(service_.view(), std::move(*refusal));
   }
-  // Even a small batch starts the work of dozens of requests, so it always waits for its turn.
+  // Even a small batch starts the work of dozens of requests, so it always uses AnswerQueue.
   const size_t bytes = route->handler == post_batch ? kMaxBatchBodyBytes : request.body.size();
   auto exchange = kj::heap<Exchange>(timer_, service_, ways_, lane, std::move(request));
-  if (route->handler == post_renewals) exchange->make_urgent();  // also the reading of its body
+  if (route->handler == post_renewals) exchange->make_urgent();  // before its body is parsed
   auto outcome =
       exchange->in_turn(bytes, [route, &called = *exchange] { return run_route(*route, called); });
   return outcome

@@ -1,7 +1,7 @@
-// The HTTP API (docs/http.md): its routes, and the checks before them.
+// The HTTP API (docs/http.md): its routes, and the checks that a request passes before routing.
 //
-// It translates requests into calls on the capabilities that RPC clients get. So it never touches
-// Node, and has no check of rights but ClientService::check_entry().
+// The API translates requests into calls on the capabilities that RPC clients use. It therefore
+// never accesses Node, and its only permission check is ClientService::check_entry().
 #pragma once
 
 #include <kj/async.h>
@@ -22,7 +22,7 @@ class Api {
   Api(kj::Timer& timer, ClientService& service, std::vector<std::string> hosts)
       : timer_(timer), service_(service), hosts_(std::move(hosts)), ways_(timer, service) {}
 
-  // For rpc::Server::set_http(). The Api must outlive the promise.
+  // Serves one connection, for rpc::Server::set_http(). The Api must outlive the promise.
   kj::Promise<void> serve(rpc::BufferedStream& stream,
                           const std::shared_ptr<rpc::ConnectionHandle>& connection);
 

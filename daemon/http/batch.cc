@@ -13,8 +13,8 @@
 namespace holdfast::daemon::http {
 namespace {
 
-// Each change has an Exchange of its own, so it finds the leader, retries, times out and counts
-// against the limits of its way exactly as a single request does.
+// Executes one batch. Each change has its own Exchange, so it finds the leader, retries, times out
+// and counts against the upstream connection's limits exactly as a single request does.
 class Batch {
  public:
   explicit Batch(Exchange& exchange) : exchange_(exchange) {}
@@ -23,7 +23,7 @@ class Batch {
     results_.resize(changes.size());
     auto done = kj::heapArrayBuilder<kj::Promise<void>>(changes.size());
     for (size_t i = 0; i < changes.size(); ++i) {
-      // Eagerly, because joinPromises() would run the last step only when all are done.
+      // Evaluate eagerly, or joinPromises() would delay keep() until all changes have finished.
       done.add(start(changes[i])
                    .then([this, i](Outcome&& outcome) { keep(i, answer_of(std::move(outcome))); })
                    .eagerlyEvaluate(nullptr));
@@ -50,7 +50,7 @@ class Batch {
     }
   }
 
-  // A higher seq cancels a lower one, so two changes of one session would race.
+  // A session may appear only once: a higher seq cancels a lower one, so two changes would race.
   SessionId take_session(const rpc::JsonPlace& place) {
     const std::optional<SessionId> id = SessionId::parse(place.text());
     if (!id) place.must_be("a valid session id, as returned by POST /v1/sessions");
@@ -74,14 +74,14 @@ class Batch {
     for (const Answer& result : results_) {
       if (&result != results_.data()) body += ',';
       body.append(R"({"status":)").append(std::to_string(result.status)).append(R"(,"body":)");
-      body.append(result.body).back() = '}';  // in place of its newline
+      body.append(result.body).back() = '}';  // replaces the body's final newline
     }
     return {200, std::move(body += "]}\n"), "application/json"};
   }
 
   Exchange& exchange_;
   BatchRoom room_;
-  std::vector<std::pair<uint64_t, base::LeaseId>> sessions_;  // with their cells
+  std::vector<std::pair<uint64_t, base::LeaseId>> sessions_;  // (cell, lease) of each change
   std::vector<Answer> results_;
   size_t result_bytes_ = 0;
 };

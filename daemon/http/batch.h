@@ -1,4 +1,4 @@
-// The route that takes acquires and releases of many sessions, with a result for each.
+// POST /v1/batch: acquires and releases for many sessions in one request, with a result for each.
 #pragma once
 
 #include <cstddef>
@@ -9,7 +9,7 @@ namespace holdfast::daemon::http {
 
 constexpr size_t kMaxBatchedChanges = 128;
 constexpr size_t kMaxBatchBodyBytes = size_t{256} * 1024;
-// Once the results have so many bytes, the remaining changes must be retried.
+// Once the results reach this size, the client must retry the remaining changes.
 constexpr size_t kMaxBatchResultBytes = size_t{1024} * 1024;
 
 Handler post_batch;

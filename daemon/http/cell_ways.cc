@@ -14,7 +14,7 @@ namespace {
 
 constexpr auto kReviewWaysEvery = 50 * kj::MILLISECONDS;
 
-// Stands for all connections of one caller, before the services.
+// Represents all HTTP connections of one caller as a single connection to ClientService.
 class SharedConnection final : public rpc::ConnectionHandle {
  public:
   explicit SharedConnection(const rpc::Proof& proof) { proof_ = proof; }
@@ -25,7 +25,7 @@ class SharedConnection final : public rpc::ConnectionHandle {
   size_t partial_bytes() const override { return 0; }
   bool for_peers_only() const override { return false; }
   void admit_peer(rpc::MessageNetwork::OnTold) override {}
-  // The way has taken the place already.
+  // find_or_open() has already counted this connection against max-connections.
   std::shared_ptr<void> take_lasting_place() override { return std::make_shared<bool>(); }
   bool replaces_silent_relays() const override { return false; }
   void close(const std::string&) override {}
@@ -34,7 +34,7 @@ class SharedConnection final : public rpc::ConnectionHandle {
   const std::string peer_ = "HTTP";
 };
 
-// Equal for two proofs only if the rules can't tell them apart. No name holds a zero byte.
+// Proofs get the same key only if the access rules can't tell them apart. No name contains NUL.
 std::string caller_key(const rpc::Proof& proof) {
   const base::Principal& who = proof.principal;
   std::string key = fmt::format(
@@ -60,7 +60,7 @@ base::Error error_of_call(const kj::Exception& exception, bool is_relayed) {
 
 wire::ClientRecord::Client& CellOfWay::record_of(base::ClientId client) {
   if (const auto found = records.find(client); found != records.end()) {
-    // A pipelined capability queues each call, even after it has resolved.
+    // A pipelined capability queues calls even after it has resolved, so switch to its target.
     auto kept = capnp::ClientHook::from(found->second);
     KJ_IF_MAYBE (to, kept->getResolved()) found->second = wire::ClientRecord::Client(to->addRef());
     return found->second;
@@ -73,12 +73,12 @@ wire::ClientRecord::Client& CellOfWay::record_of(base::ClientId client) {
 
 struct CellWays::Way {
   base::NodeId member;
-  std::shared_ptr<void> place;       // among the node's connections; null: the member is this node
-  wire::Cell::Client own = nullptr;  // this node's; its Relay owns the connection to the member
+  std::shared_ptr<void> place;       // counts against max-connections; null: local
+  wire::Cell::Client own = nullptr;  // this node's Cell, whose Relay owns the connection
   CellOfWay cell;
-  std::optional<base::Error> refusal;  // instead of `cell`
+  std::optional<base::Error> refusal;  // why `cell` could not be obtained
   bool is_open = false;
-  bool is_over = false;  // it takes no further calls
+  bool is_over = false;  // accepts no new calls
   bool is_to_leader = false;
   size_t load = 0;
   kj::TimePoint last_use = kj::origin<kj::TimePoint>();
@@ -162,7 +162,7 @@ kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
         return;
       }
       way.refusal = rpc::read_error(relayed.getError());
-      // The member has moved meanwhile. That is no fault of the request.
+      // The member's address has changed in the meantime, so the request should be retried.
       if (way.refusal->code == base::ErrorCode::kInvalidArgument) {
         way.refusal->code = base::ErrorCode::kUnavailable;
       }
@@ -170,7 +170,8 @@ kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
   });
 }
 
-// A frozen leader closes nothing. Its calls would wait for ever if nobody ended them.
+// Periodically drops idle connections, and those to a former leader. A hung leader doesn't close
+// its connections, so calls to it would otherwise wait forever.
 kj::Promise<void> CellWays::review() {
   return timer_.afterDelay(kReviewWaysEvery).then([this]() -> kj::Promise<void> {
     const base::NodeId leader = service_.view().leader;

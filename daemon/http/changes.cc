@@ -20,8 +20,8 @@ constexpr uint64_t kNumbersPerSeq = uint64_t{1} << 24;
 constexpr uint64_t kOpeningNumber = 1;
 constexpr base::AgentId kOnlyAgent{1};
 
-// The canonical form of a command: numbers in decimal, and texts behind their lengths. It doesn't
-// depend on the order of fields, on escapes, or on defaults that are spelled out.
+// The canonical form of a command: decimal numbers and length-prefixed strings. It doesn't depend
+// on the order of the JSON fields, on escapes, or on whether defaults are spelled out.
 class Canonical {
  public:
   explicit Canonical(std::string_view kind) { text(kind); }
@@ -35,7 +35,7 @@ class Canonical {
     number(value.size()).form_ += value;
     return *this;
   }
-  // A program that forgets to count must not get the answer of another request.
+  // The number includes a hash, so that reusing a seq doesn't return another request's response.
   locks::OpId op(const SessionId& session, uint64_t seq) const {
     const uint64_t lowest = seq * kNumbersPerSeq;
     return {session.client, lowest + base::checksum(form_) % kNumbersPerSeq, lowest, {}};
@@ -49,7 +49,7 @@ uint64_t seq_of(const JsonPlace& body) {
   return body.required("seq").whole(1, kMaxSeq);
 }
 
-// The cell's own checks don't know the fields' names. A limit keeps its own code.
+// Adds the JSON field's name to a validation error. A limit error is reported later, unchanged.
 void check_field(const JsonPlace& place, const locks::Refusal& refusal) {
   if (refusal && refusal->code == base::ErrorCode::kInvalidArgument) place.refuse(refusal->message);
 }
@@ -128,7 +128,7 @@ std::optional<SessionId> SessionId::parse(std::string_view text) {
     parts[i] = base::parse_lease(digits).value_or(base::LeaseId{}).value;
     const bool has_capital = std::ranges::any_of(digits, [](char c) { return c > '9' && c < 'a'; });
     if (parts[i] == 0 || has_capital) return std::nullopt;
-    // The cell has 16 digits, and the client may have as many, as a ticket does.
+    // The cell ID has exactly 16 digits. The client ID may be padded to 16, a ticket's length.
     if (!(i <= 1 && digits.size() == 16) && (i == 0 || digits[0] == '0')) return std::nullopt;
   }
   const SessionId id{parts[0], {parts[1]}, {parts[2]}, parts[3]};
@@ -159,7 +159,7 @@ locks::OpenLease read_open(const JsonPlace& body, base::Owner owner) {
 Change read_acquire(const JsonPlace& body, const SessionId& session) {
   body.allow_fields({"seq", "locks", "wait", "waitMs", "reason", "value"});
   const uint64_t seq = seq_of(body);
-  // Each acquire is a holder of its own, so a session can hold several permits of a semaphore.
+  // Each acquire has its own holder ID, so a session can hold several permits of a semaphore.
   locks::Acquire acquire{session.lease, {seq}, kOnlyAgent};
   const JsonPlace list = body.required("locks");
   for (const JsonPlace& lock : list.items()) acquire.locks.push_back(read_lock_request(lock));
@@ -174,7 +174,7 @@ Change read_acquire(const JsonPlace& body, const SessionId& session) {
   if (const auto asked = body.field("waitMs")) {
     wait_ms = std::min(wait_ms, asked->whole(kShortestWaitMs));
   }
-  // waitMs is no part of the command: a repeat may have another.
+  // waitMs is not part of the command, so a retry may change it.
   Canonical form("acquire");
   form.number(acquire.locks.size());
   for (const locks::LockRequest& lock : acquire.locks) {
@@ -199,8 +199,9 @@ Change read_release(const JsonPlace& body, const SessionId& session) {
 Change read_cancel(const JsonPlace& body, const SessionId& session) {
   body.allow_fields({"seq"});
   const uint64_t seq = seq_of(body);
-  // The command does nothing, since its target is settled. The lowest unanswered number ends the
-  // wait. It is the last one of this seq: a client that gives the acquire's own seq means the same.
+  // The CancelWait itself does nothing, since its target has finished. The wait is cancelled by
+  // raising the lowest unanswered number (G7) to the last of this seq, which also covers an acquire
+  // with the same seq.
   const uint64_t last = (seq + 1) * kNumbersPerSeq - 1;
   return {seq, {{session.client, last, last, {}}, locks::CancelWait{kOpeningNumber}}};
 }

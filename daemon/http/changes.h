@@ -1,7 +1,7 @@
-// From the id of a session and the body of a request to a numbered command (G7).
+// Converts a session ID and a request body into a command with an operation number (G7).
 //
-// All nodes and all releases must make the same command and number of the same request. Else a
-// repeat on another node would take effect again.
+// All nodes and all releases must derive the same command and number from the same request.
+// Otherwise a retry on another node would be executed a second time.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@ constexpr uint64_t kMaxSeq = uint64_t{1} << 32;
 constexpr int64_t kShortestWaitMs = 100;
 constexpr int64_t kLongestWaitMs = 25'000;  // below the timeouts of common proxies
 
-// The id holds all that a node needs to know, so no node keeps anything about a session.
+// The ID contains everything that a node needs, so the HTTP server keeps no state for a session.
 struct SessionId {
   uint64_t cell = 0;
   base::ClientId client;
@@ -32,17 +32,17 @@ struct SessionId {
 struct Change {
   uint64_t seq = 0;
   locks::Command command;
-  int64_t wait_ms = 0;  // after so long in the queue it is answered `queued`; 0: it doesn't queue
+  int64_t wait_ms = 0;  // how long to wait before responding `queued`; 0: never queues
 };
 
-// These throw rpc::JsonError. `owner` has the defaults.
+// These parse a request body, and throw rpc::JsonError. `owner` supplies default owner fields.
 locks::OpenLease read_open(const rpc::JsonPlace& body, base::Owner owner);
 Change read_acquire(const rpc::JsonPlace& body, const SessionId& session);
 Change read_release(const rpc::JsonPlace& body, const SessionId& session);
 Change read_cancel(const rpc::JsonPlace& body, const SessionId& session);
 Change read_txn(const rpc::JsonPlace& body, const SessionId& session);
 
-// The first and the last command of a session. Their numbers lie outside those of any seq.
+// The first and the last command of a session. No seq maps to their operation numbers.
 locks::Command opening_command(base::ClientId client, locks::OpenLease open);
 locks::Command closing_command(const SessionId& session);
 

@@ -12,8 +12,8 @@
 namespace holdfast::daemon::http {
 namespace {
 
-// A client that closes its half may still read, as netcat does, or may be gone. The node can't
-// tell which, so the call goes on for this long.
+// A client that half-closes its connection may still be reading, as netcat does, or may be gone.
+// The node can't tell which, so it continues to process the request for this long.
 constexpr int64_t kHalfClosedMs = 1'000;
 constexpr auto kLookAtQueueEvery = 20 * kj::MILLISECONDS;
 
@@ -99,7 +99,7 @@ class Connection final : private rpc::BufferedStream::Sink {
 
   kj::Promise<void> read() {
     if (stream_.failed()) return kj::READY_NOW;
-    // A client that doesn't read its answers gets no further ones.
+    // Process no further requests while the client isn't reading its responses.
     if (stream_.congested()) return when_changed().then([this] { return read(); });
     const auto bytes = stream_.input().asChars();
     std::string_view input(bytes.begin(), bytes.size());
@@ -120,7 +120,7 @@ class Connection final : private rpc::BufferedStream::Sink {
   }
 
   kj::Promise<void> respond(Request request) {
-    timeout_ = nullptr;  // the site bounds its own time
+    timeout_ = nullptr;  // the handler enforces its own timeout
     const bool keeps_alive = request.keeps_alive, wants_body = request.method != "HEAD";
     awaits_hang_up_ = true;
     watch_for_hang_up();
@@ -141,7 +141,7 @@ class Connection final : private rpc::BufferedStream::Sink {
     if (with_body) queue(answer.body);
     if (answer.ends_connection) return close();
     if (stream_.input().size() == 0) return next_request();
-    // The client sent requests ahead. Other connections get their turn before the next one.
+    // The client has pipelined another request. Yield first, so that other connections are served.
     timeout_ = nullptr;
     return timer_.afterDelay(0 * kj::MILLISECONDS).then([this] { return next_request(); });
   }
@@ -149,7 +149,7 @@ class Connection final : private rpc::BufferedStream::Sink {
     if (!bytes.empty()) stream_.queue(bytes.data(), bytes.size());
   }
 
-  // Closing with unread input would reset the connection, and the client might lose the answer.
+  // Discards input until EOF: closing with unread input sends a reset, which can lose the response.
   kj::Promise<void> close() {
     stream_.shutdownWrite();
     end_after(site_.arrival_ms);
@@ -167,9 +167,9 @@ class Connection final : private rpc::BufferedStream::Sink {
   rpc::BufferedStream& stream_;
   const Site site_;
   Parser parser_;
-  bool is_arriving_ = false;  // a part of the request has come
+  bool is_arriving_ = false;  // part of a request has been received
   bool sent_continue_ = false;
-  bool awaits_hang_up_ = false;  // the site is at work, and the client has not closed its half
+  bool awaits_hang_up_ = false;  // a handler is running, and the client has not half-closed
   kj::Own<kj::PromiseFulfiller<void>> changed_;
   kj::PromiseFulfillerPair<void> ended_ = kj::newPromiseAndFulfiller<void>();
   kj::Promise<void> timeout_ = nullptr;

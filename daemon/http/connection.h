@@ -11,18 +11,19 @@
 
 namespace holdfast::daemon::http {
 
-// What one connection leads to.
+// The request handlers and limits for a connection.
 struct Site {
-  // The promise is dropped if the client hangs up.
+  // Handles a request. The promise is dropped if the client disconnects.
   std::function<kj::Promise<Answer>(Request)> answer;
-  // For bytes that are no request, with as much of one as was read. The connection ends after it.
+  // Builds the response to a malformed or oversized request, given the part that was parsed. The
+  // connection is then closed.
   std::function<Answer(const Fault&, const Request&)> refuse;
   size_t max_body_bytes = kMaxBodyBytes;
   int64_t arrival_ms = kRequestArrivalMs;
   int64_t idle_ms = kIdleConnectionMs;
-  std::function<bool()> must_end = [] { return false; };  // asked before each answer
-  // For the header Holdfast-Cell; 0 omits it. Asked when the answer is sent, because a node may
-  // join a cell while a request is open.
+  std::function<bool()> must_end = [] { return false; };  // true: close after this response
+  // Returns the ID for the Holdfast-Cell header; 0 omits it. Called when the response is sent,
+  // because a node may join a cell while a request is pending.
   std::function<uint64_t()> cell = [] { return uint64_t{0}; };
 };
 

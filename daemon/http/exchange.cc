@@ -9,7 +9,7 @@ namespace {
 constexpr auto kRepeatFor = kRepeatForMs * kj::MILLISECONDS;
 constexpr auto kFirstPause = 10 * kj::MILLISECONDS;
 constexpr auto kLongestPause = 160 * kj::MILLISECONDS;
-// Work on so few bytes takes microseconds. Renewals must not queue behind large lists for that.
+// Work up to this size takes microseconds, so it skips the queue, where large lists could delay it.
 constexpr size_t kFewBytes = 4096;
 
 }  // namespace
@@ -35,7 +35,7 @@ kj::Promise<Outcome> Exchange::repeat(Whom whom, kj::Duration pause) {
           return kj::mv(outcome);
         }
         last_failure_ = error->message;
-        // An attempt that lasted so long had reached a leader, so this is another outage.
+        // An attempt that lasted this long had reached a leader, so this is a new outage.
         const kj::TimePoint now = timer_.now();
         if (!failing_since_ || now - began > kRepeatFor) failing_since_ = now;
         if (now - *failing_since_ >= kRepeatFor) return Outcome(give_up());
@@ -60,7 +60,7 @@ kj::Promise<Outcome> Exchange::in_turn(size_t bytes, kj::Function<kj::Promise<Ou
       kj::heap<Turn>(Turn{kj::mv(work), kj::newPromiseAndFulfiller<kj::Promise<Outcome>>()});
   turn->ticket = service_.answers().add(lane_, [&turn = *turn] {
     turn.done.fulfiller->fulfill(kj::evalNow([&turn] { return turn.work(); }));
-    return size_t{0};  // a connection has one answer at a time, so its lane needs no count
+    return size_t{0};  // no size accounting: a connection has only one response at a time
   });
   auto done = kj::mv(turn->done.promise);
   return done.attach(kj::mv(turn));

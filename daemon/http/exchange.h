@@ -1,4 +1,4 @@
-// One request to the API while it is answered, with all that a route may use.
+// Exchange: one API request in progress, together with everything that its handler may use.
 #pragma once
 
 #include <kj/async.h>
@@ -15,10 +15,10 @@
 
 namespace holdfast::daemon::http {
 
-// For so long a node repeats a call that finds no leader. Then the client should try another node.
+// How long a node retries a call that reaches no leader. The client should then try another node.
 constexpr int64_t kRepeatForMs = 3'000;
 
-// It outlives the promise of its route.
+// An Exchange must outlive the promise that its handler returns.
 class Exchange {
  public:
   enum class Whom : uint8_t { kLeader, kThisNode };
@@ -31,7 +31,7 @@ class Exchange {
         lane_(std::move(lane)),
         request_(std::move(request)),
         bytes_(request_.body.size()) {}
-  // For one change of a batch, with about so many bytes. It has no request of its own.
+  // Creates the Exchange for one change of a batch, of about `bytes` bytes. Its request() is empty.
   Exchange(const Exchange& batch, size_t bytes)
       : timer_(batch.timer_),
         service_(batch.service_),
@@ -40,25 +40,25 @@ class Exchange {
         bytes_(bytes) {}
 
   const Request& request() const { return request_; }
-  size_t bytes() const { return bytes_; }  // of what it asks
+  size_t bytes() const { return bytes_; }  // the size of the body, or of the batched change
   const std::string& peer() const { return lane_->connection->peer(); }
   const ClientService& service() const { return service_; }
   kj::Timer& timer() { return timer_; }
 
-  // Makes the attempt, and again while no leader takes it, so it must be safe to repeat. It may
-  // wait for `wait_ms` on purpose. Once for each exchange.
+  // Runs `attempt`, and retries it on `notLeader` and `unavailable`, so it must be idempotent.
+  // `wait_ms` extends the timeout for an attempt that blocks on purpose. Call once per exchange.
   kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, CellWays::Attempt attempt);
-  // As CellWays::call().
+  // Runs `attempt` without retries. See CellWays::call().
   kj::Promise<Outcome> ask_once(base::NodeId member, const CellWays::Attempt& attempt) {
     const size_t bytes = bytes_ + further_calls_ * kBytesPerCall;
     return ways_.call(*lane_->connection, member, bytes, attempt);
   }
-  // An attempt may have so many further calls open at once.
+  // Declares that an attempt may have `count` additional calls pending at once.
   void expect_calls(size_t count) { further_calls_ = count; }
 
-  // Runs work on so many bytes in AnswerQueue's turns, unless they are few.
+  // Runs `work`, which processes `bytes` bytes: at once if that is small, or else via AnswerQueue.
   kj::Promise<Outcome> in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work);
-  // From now on that work goes before the lists of other callers.
+  // Gives later in_turn() work priority over ordinary reads, such as other callers' lists.
   void make_urgent() { lane_ = AnswerQueue::urgent_lane(lane_->connection); }
 
  private:
@@ -77,7 +77,7 @@ class Exchange {
   std::string last_failure_ = "the cell didn't answer in time";
 };
 
-// Throws rpc::JsonError, or BadQuery, for a request that is wrong.
+// The handler of a route. Throws rpc::JsonError or BadQuery if the request is invalid.
 using Handler = kj::Promise<Outcome>(Exchange& exchange);
 
 }  // namespace holdfast::daemon::http

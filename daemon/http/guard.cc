@@ -32,7 +32,7 @@ bool is_ip_address(const std::string& host) {
 
 std::optional<Answer> refuse_host(const Request& request, const std::vector<base::Member>& members,
                                   const std::vector<std::string>& listed) {
-  if (!request.host) return std::nullopt;  // every browser sends one
+  if (!request.host) return std::nullopt;  // not a browser: browsers always send Host
   std::string host = *request.host;
   const size_t colon = host.find_last_not_of("0123456789");
   if (colon != host.npos && host[colon] == ':') host.resize(colon);

@@ -10,13 +10,13 @@
 
 namespace holdfast::daemon::http {
 
-// Against DNS rebinding: a page's own domain may come to point at a node. TLS and unix sockets
-// don't need this check. `listed` is the setting http-hosts.
+// Prevents DNS rebinding, in which a web page's domain is made to resolve to a node. TLS and unix
+// sockets don't need this check. `listed` is the setting http-hosts.
 std::optional<Answer> refuse_host(const Request& request, const std::vector<base::Member>& members,
                                   const std::vector<std::string>& listed);
-// Browsers add an Origin to every request but GET and HEAD.
+// Rejects writes from browsers, which add an Origin header to every request except GET and HEAD.
 std::optional<Answer> refuse_origin(const Request& request);
-// A form can't send JSON, and a script may only after a preflight, which no node allows.
+// Requires JSON for a POST. Forms can't send it, and scripts need a CORS preflight, which fails.
 std::optional<Answer> refuse_type(const Request& request);
 
 }  // namespace holdfast::daemon::http

@@ -1,4 +1,4 @@
-// Requests and answers of HTTP as plain data, and their limits (G10).
+// HTTP requests and responses as plain data, and their limits (G10).
 #pragma once
 
 #include <cstddef>
@@ -9,7 +9,7 @@
 
 namespace holdfast::daemon::http {
 
-constexpr size_t kMaxHeadBytes = size_t{8} * 1024;  // the request line and all fields
+constexpr size_t kMaxHeadBytes = size_t{8} * 1024;  // the request line and all headers
 constexpr size_t kMaxBodyBytes = size_t{1024} * 1024;
 constexpr int64_t kRequestArrivalMs = 10'000;  // from a request's first byte to its last
 constexpr int64_t kMaxRenewalTimeoutMs = 30'000;
@@ -17,8 +17,8 @@ constexpr int64_t kIdleConnectionMs = 120'000;
 
 struct Request {
   std::string method;
-  std::string path;                 // as it was sent
-  std::string query;                // the same, without the question mark
+  std::string path;                 // not percent-decoded
+  std::string query;                // not percent-decoded; without the question mark
   std::optional<std::string> host;  // HTTP/1.0 may leave it out
   std::string content_type;
   std::string user_agent;
@@ -31,7 +31,7 @@ struct Request {
   bool operator==(const Request&) const = default;
 };
 
-// Why some bytes are no request.
+// Why the input could not be parsed as a request.
 struct Fault {
   enum class Kind : uint8_t {
     kNotHttp,
@@ -46,10 +46,10 @@ struct Fault {
 };
 
 struct Answer {
-  unsigned status = 200;  // 0: hang up without a word
+  unsigned status = 200;  // 0: close the connection without responding
   std::string body = {};
   std::string_view type = "text/plain; charset=utf-8";
-  std::string header = {};  // one more, such as "Allow: GET"
+  std::string header = {};  // one additional header, such as "Allow: GET"
   bool ends_connection = false;
   std::string leader = {};  // for the header Holdfast-Leader
 };

@@ -8,8 +8,8 @@
 namespace holdfast::daemon::http {
 namespace {
 
-// True if no copy of the request can take effect: the log has recorded the refusal, or the request
-// alone is above the limit. Any other limit may refuse one copy while another goes through.
+// True if no retry of the request can take effect: the rejection is recorded in the log, or the
+// request by itself exceeds the limit. Any other limit may reject one attempt and admit another.
 bool is_final_limit(const base::Error& error) {
   constexpr std::string_view kFinal[] = {
       "clients",       "holds",           "holdsPerLease",   "keyBytes",       "keys",

@@ -1,4 +1,4 @@
-// What a request to the API comes to, and the status and JSON of each error.
+// The result of an API request, and the mapping of errors to HTTP statuses and JSON.
 #pragma once
 
 #include <string>
@@ -13,9 +13,9 @@ namespace holdfast::daemon::http {
 
 using Outcome = std::variant<Answer, base::Error>;
 
-// `object` is begun and has its fields.
+// Closes `object`, which the caller has opened and filled, and returns it as a response.
 Answer json_answer(rpc::JsonWriter& object, unsigned status = 200);
-// For what only HTTP can have wrong.
+// For errors that are specific to HTTP, and so have no base::ErrorCode.
 Answer error_answer(unsigned status, std::string_view code, std::string_view message);
 Answer error_answer(const base::Error& error);
 Answer answer_of(Outcome&& outcome);

@@ -1,6 +1,6 @@
 #include "daemon/http/parser.h"
 
-// Beast 1.74 asserts that a last chunk has five bytes, and so aborts if an empty body is cut there.
+// Beast 1.74 asserts that a last chunk has five bytes, and aborts if an empty body is split there.
 #define BOOST_DISABLE_ASSERTS
 #include <boost/beast/http/basic_parser.hpp>
 #include <utility>
@@ -9,12 +9,12 @@ namespace holdfast::daemon::http {
 
 namespace beast = boost::beast;
 
-// Beast checks the syntax and the framing, and calls back with the parts.
+// Beast checks the syntax and the framing, and passes each part of the request to a callback.
 class Parser::Beast final : public beast::http::basic_parser<true> {
  public:
   explicit Beast(size_t max_body_bytes) : max_body_bytes_(max_body_bytes) {
     header_limit(kMaxHeadBytes);
-    body_limit(UINT64_MAX);  // checked below, for both kinds of framing alike
+    body_limit(UINT64_MAX);  // this class checks the size itself, for plain and chunked bodies
   }
 
   Step feed(std::string_view& input) {
@@ -33,7 +33,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
   using Field = beast::http::field;
   using Kind = Fault::Kind;
 
-  // Beast gets the head in one piece, because its limit would count each piece by itself.
+  // Passes the head to Beast in one piece, because Beast applies its size limit to each piece.
   bool feed_head(std::string_view& input) {
     while (input.starts_with("\r\n")) {
       input.remove_prefix(2);
@@ -55,7 +55,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
     return !fault;
   }
 
-  // 0: the empty line hasn't come yet. A line that lacks its CR ends the head too, and is refused.
+  // Returns 0 if the head is incomplete. A line without a CR also ends the head, which is rejected.
   size_t head_size(std::string_view window) {
     for (size_t end = window.find('\n', searched_); end != window.npos;
          end = window.find('\n', end + 1)) {
@@ -73,10 +73,10 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
     if (content_length().value_or(0) > max_body_bytes_) fail_body_size();
   }
 
-  // True: it took something.
+  // Returns true if any input was consumed.
   bool feed_body(std::string_view& input) {
     if (input.empty()) return false;
-    // The window bounds a chunk's size line, and the fields behind the last chunk.
+    // Limiting the input size bounds a chunk's size line, and the trailer after the last chunk.
     const size_t size = chunked() ? std::min(input.size(), kMaxHeadBytes) : input.size();
     beast::error_code error;
     const size_t taken = put(boost::asio::const_buffer(input.data(), size), error);
@@ -112,7 +112,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
     is_http11_ = version == 11;
     request.method = std::string(method);
     std::string_view target(whole_target.data(), whole_target.size());
-    // A client may send a whole URL, as it does to a proxy. Its host counts then.
+    // The target may be an absolute URL, as sent to a proxy. Its host overrides the Host header.
     if (target.starts_with("http://") || target.starts_with("https://")) {
       target.remove_prefix(target.find("//") + 2);
       request.host = target.substr(0, target.find_first_of("/?"));
@@ -124,7 +124,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
   }
 
   void on_field_impl(Field field, Text name, Text value, beast::error_code&) override {
-    if (has_head) return;  // of the trailer
+    if (has_head) return;  // ignore trailer fields
     switch (field) {
       case Field::host:
         if (std::exchange(has_host_field_, true)) fail(Kind::kMalformed, "Host is given twice");
@@ -137,7 +137,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
         request.expects_continue = is_http11_ && beast::iequals(value, "100-continue");
         break;
       case Field::transfer_encoding:
-        // Beast would take the body of an unknown coding for the next request.
+        // With an unknown coding, Beast would parse the body as the next request.
         if (is_http11_ && beast::iequals(value, "chunked")) break;
         fail(Kind::kMalformed,
              "the only supported Transfer-Encoding is chunked, and it requires HTTP/1.1");
@@ -159,14 +159,14 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
   }
 
   void on_response_impl(int, Text, int, beast::error_code&) override {}
-  // Only newer versions of Beast have this one, so it can't say `override`.
+  // Only newer versions of Beast declare this callback, so it can't be marked `override`.
   void on_trailer_field_impl(Field, Text, Text, beast::error_code&) {}
   void on_header_impl(beast::error_code&) override {}
   void on_body_init_impl(const boost::optional<uint64_t>&, beast::error_code&) override {}
   void on_finish_impl(beast::error_code&) override {}
 
   const size_t max_body_bytes_;
-  size_t searched_ = 0;  // so many bytes have no end of the head
+  size_t searched_ = 0;  // input already searched for the end of the head
   bool is_http11_ = false;
   bool has_host_field_ = false;
 };

@@ -1,5 +1,5 @@
-// Turns a connection's bytes into requests, with Boost.Beast's parser. The result doesn't depend
-// on how the bytes are cut.
+// Parses a connection's bytes into requests, using Boost.Beast. The result doesn't depend on how
+// the input is split across reads.
 #pragma once
 
 #include <memory>
@@ -16,14 +16,14 @@ class Parser {
   explicit Parser(size_t max_body_bytes);
   ~Parser();
 
-  // Takes bytes off the front of `input`. The caller passes the rest again, with what came since.
-  // After a fault the connection's bytes mean nothing more.
+  // Consumes bytes from the front of `input`. The caller passes the remainder again, followed by
+  // any new data. After kFault, the rest of the connection's input can't be parsed.
   Step feed(std::string_view& input);
-  // After kComplete. The parser is then ready for the next request.
+  // Returns the request after kComplete, and resets the parser for the next one.
   Request take();
 
   bool has_head() const;
-  const Request& request() const;  // as much of it as has come
+  const Request& request() const;  // the part that has been parsed so far
   const Fault& fault() const;
 
  private:

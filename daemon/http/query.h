@@ -1,4 +1,4 @@
-// The parameters behind a path's question mark.
+// Parses the query string of a URL.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@ struct BadQuery : std::runtime_error {
 // All methods throw BadQuery, whose text names the parameter.
 class Query {
  public:
-  // As forms encode it: %XX is a byte, and + is a space. It has only these names, each once.
+  // Decodes %XX as a byte and + as a space. Only `allowed` names may appear, and each only once.
   Query(std::string_view encoded, std::initializer_list<std::string_view> allowed);
 
   std::optional<std::string> text(const std::string& name) const;

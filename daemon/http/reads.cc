@@ -17,18 +17,18 @@ namespace {
 
 using rpc::JsonWriter;
 using Whom = Exchange::Whom;
-// An answer instead of the fields that were to be written.
+// If set, this response replaces the JSON object that was being written.
 using Instead = std::optional<Answer>;
 
 constexpr uint64_t kLongestEventWaitMs = 60'000;
 
 struct ReadPlan {
   bool stale = false;
-  Whom whom = Whom::kLeader;  // unless it is stale
+  Whom whom = Whom::kLeader;  // ignored for a stale read, which this node serves
   int64_t wait_ms = 0;
 };
 
-// prepare(cell) gives the request. write(out, results) writes the answer's fields.
+// Performs a read. prepare(cell) builds the RPC request, and write(out, results) writes the JSON.
 template <class Prepare, class Write>
 kj::Promise<Outcome> read_from_cell(Exchange& exchange, ReadPlan plan, Prepare prepare,
                                     Write write) {
@@ -73,7 +73,7 @@ std::string required_name(const Query& query) {
   return name;
 }
 
-// The parameters of a list of locks or keys.
+// The query parameters for listing locks or keys.
 struct Listing {
   explicit Listing(const Exchange& exchange) {
     const Query query(exchange.request().query, {"prefix", "after", "limit", "stale"});
@@ -97,7 +97,7 @@ struct Listing {
   bool stale = false;
 };
 
-// The parameters of a read of one lock or key.
+// The query parameters for reading one lock or key.
 struct Lookup {
   explicit Lookup(const Exchange& exchange) {
     const Query query(exchange.request().query, {"name", "stale"});
@@ -120,7 +120,7 @@ KeyValue key_in(wire::KeyValue::Reader pair) {
   return rpc::key_info(rpc::read_key(pair));
 }
 
-// One list by name. Policies of one name stay on one page, since `after` can't tell them apart.
+// Sorts policies by name. Those with the same name stay on one page, as `after` is only a name.
 Instead write_policies(JsonWriter& out, wire::Cell::PoliciesResults::Reader results,
                        const std::optional<std::string>& after, size_t limit) {
   std::multimap<std::string, std::pair<wire::PolicyInfo::Reader, bool>> by_name;
@@ -235,7 +235,7 @@ kj::Promise<Outcome> get_why(Exchange& exchange) {
       });
 }
 
-// It has no stale form: a resource would let a former holder write.
+// Verification can't be stale, because a resource could then let a former holder write.
 kj::Promise<Outcome> get_verify(Exchange& exchange) {
   const Query query(exchange.request().query, {"name", "token"});
   const std::string name = required_name(query);
@@ -257,7 +257,7 @@ kj::Promise<Outcome> get_verify(Exchange& exchange) {
       });
 }
 
-// Any node reads keys linearizably, which takes the load off the leader.
+// Any node can read keys linearizably, so this node serves them and takes load off the leader.
 kj::Promise<Outcome> get_keys(Exchange& exchange) {
   const Listing listing(exchange);
   return read_from_cell(

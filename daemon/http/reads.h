@@ -1,4 +1,4 @@
-// The routes that only read, through the caller's Cell.
+// The read-only routes. Each calls the Cell capability with the caller's identity.
 #pragma once
 
 #include "daemon/http/exchange.h"

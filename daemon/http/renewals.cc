@@ -20,9 +20,9 @@
 namespace holdfast::daemon::http {
 namespace {
 
-// How long the confirmed renewals wait for one that needs the disks.
+// How long confirmed renewals wait for a renewal that is blocked on a disk write.
 constexpr auto kWaitForDisks = 100 * kj::MILLISECONDS;
-// Leases are read in groups of about so many holds. That bounds the memory, and each turn's work.
+// Leases are read in groups of about this many holds, which bounds memory and the work per turn.
 constexpr size_t kHoldsReadAtOnce = 4096;
 
 static_assert(kMaxRenewedSessions <= base::kMaxRenewalsPerCall);
@@ -37,8 +37,8 @@ std::string error_result(const base::Error& error) {
   return out.end_object().take();
 }
 
-// One attempt. It renews all sessions in one call, and those that this leaves open in a call each.
-// Then it reads what the renewed ones hold.
+// One attempt at the request. It renews all sessions in one call, and then each session that has no
+// result yet in a separate call. Finally it reads the holds of the renewed sessions.
 class Renewals {
  public:
   Renewals(Exchange& exchange, wire::Cell::Client& cell,
@@ -82,7 +82,7 @@ class Renewals {
     return open;
   }
 
-  // It names no client. Only a lease that is bound to its client needs that, and no session's is.
+  // The call omits the client ID. Only a lease bound to its client needs it, and no HTTP lease is.
   kj::Promise<void> renew(std::vector<Entry*> asked) {
     const auto count = static_cast<unsigned>(asked.size());
     auto request = cell_.renewRequest(capnp::MessageSize{uint64_t{16} + count, 0});
@@ -102,7 +102,7 @@ class Renewals {
           if (i < holds.size()) entry.hold_count = holds[i];
         } else if (!results.hasRefusal()) {
           entry.result = error_result(locks::lease_not_found(entry.id.lease));
-        } else if (asked.size() == 1) {  // among several, a refusal doesn't say whose it is
+        } else if (asked.size() == 1) {  // with several leases, a refusal doesn't say which
           entry.result = error_result(rpc::read_error(results.getRefusal()));
         }
       }
@@ -117,9 +117,9 @@ class Renewals {
     return unless_held_up(kj::joinPromises(calls.releaseAsArray()));
   }
 
-  // G11: a call waits for the disks if one of its leases is expiring (L3) or has a checkpoint (L5).
-  // The other sessions must not wait with it. The leader confirms calls in order, so a call that an
-  // empty renewal overtakes is such a one, however slow the network is.
+  // G11: a renewal call waits for a disk write if one of its leases is expiring (L3) or has a
+  // checkpoint (L5), and must not delay the other sessions. The leader confirms calls in order, so
+  // if a later, empty renewal finishes first, `sent` is waiting for a disk and not for the network.
   kj::Promise<void> unless_held_up(kj::Promise<void> sent) {
     return sent.exclusiveJoin(
         renew({}).then([this] { return exchange_.timer().afterDelay(kWaitForDisks); }));
@@ -180,7 +180,7 @@ class Renewals {
   Exchange& exchange_;
   wire::Cell::Client& cell_;
   std::vector<Entry> entries_;
-  std::optional<base::Error> failure_;  // of the whole attempt
+  std::optional<base::Error> failure_;  // an error that fails the whole attempt
   size_t result_bytes_ = 0;
 };
 

@@ -1,4 +1,4 @@
-// The route that renews many sessions at once, with a result for each.
+// POST /v1/renew: renews many sessions in one request, with a result for each.
 #pragma once
 
 #include <cstddef>
@@ -8,7 +8,7 @@
 namespace holdfast::daemon::http {
 
 constexpr size_t kMaxRenewedSessions = 1'000;
-// Once the results have so many bytes, the remaining sessions need another request.
+// Once the results reach this size, the remaining sessions need another request.
 constexpr size_t kMaxRenewalResultBytes = size_t{4} * 1024 * 1024;
 
 Handler post_renewals;

@@ -24,15 +24,15 @@ using base::ErrorCode;
 using locks::Refusal;
 using CommandResponse = capnp::Response<wire::ClientRecord::CommandResults>;
 
-// Cap'n Proto would clear 8 KiB for every request.
+// Without a size hint, Cap'n Proto would zero 8 KiB for every request.
 constexpr capnp::MessageSize kSmallRequest{16, 0};
-// A client record stays while it has a lease, and for so long after.
+// A client record is kept while it has a lease, and for this long afterwards.
 constexpr uint64_t kRecordTtlMs = 60'000;
 constexpr auto kLookForWaitEvery = 50 * kj::MILLISECONDS;
 // Part of the protocol: the Go, Node and Java clients match this prefix of the message.
 constexpr std::string_view kOtherCellPrefix = "the session belongs to cell ";
 
-// G4: the client's monotonic clock may drift, and NTP may slew it.
+// G4: less than the TTL, because the client's monotonic clock may drift, and NTP may slew it.
 constexpr uint64_t valid_for_ms(uint64_t ttl_ms) {
   return ttl_ms * (1000 - 2 * base::kDriftPerMille - rpc::kMaxSlewPerMille) / 1000;
 }
@@ -45,13 +45,13 @@ SessionId session_of(const Exchange& exchange) {
   return *id;
 }
 
-// A7: the cell doesn't know a client record for any other name than its own.
+// A7: the cell reports a client as unknown to every identity other than the client's own.
 base::Error of_another_name() {
   return {
       ErrorCode::kPermissionDenied, "the session belongs to another authenticated identity", {}};
 }
 
-// M1: the state machine's own messages are stored, so they can be reworded only here.
+// M1: the state machine's messages are stored and can't change, so they are reworded here.
 std::string why_not_granted(const base::Error& error) {
   if (error.code == ErrorCode::kDeadlock) return error.message;
   const std::string lock = base::error_detail(error, "lock");
@@ -103,7 +103,7 @@ base::Owner default_owner(const Exchange& exchange) {
 struct Opening {
   Exchange& exchange;
   const locks::OpenLease open;
-  base::ClientId client = {};  // a repeat keeps it, and so opens no second lease
+  base::ClientId client = {};  // kept across retries, so that they don't open a second lease
   bool takes_ticket = true;
 
   kj::Promise<Outcome> attempt(CellOfWay& cell) {
@@ -113,7 +113,7 @@ struct Opening {
             const auto* error = std::get_if<base::Error>(&answer);
             const bool is_unknown = error != nullptr && error->code == ErrorCode::kUnknownClient;
             if (!is_unknown || !std::exchange(takes_ticket, false)) return conclude(answer);
-            client = {};  // its ticket has ended with its leader
+            client = {};  // the ticket was valid only under the leader that issued it
             return attempt(cell);
           });
     }
@@ -142,7 +142,7 @@ struct Opening {
   }
 };
 
-// -- the fields of each answer --------------------------------------------------------------------
+// -- response fields ------------------------------------------------------------------------------
 
 void write_grants(rpc::JsonWriter& out, const locks::Acquire& asked,
                   const locks::Granted& granted) {
@@ -156,7 +156,7 @@ void write_grants(rpc::JsonWriter& out, const locks::Acquire& asked,
   out.end_array();
 }
 
-// The recorded answer leaves out the keys and values that the client sent.
+// Restores the keys and values that the client sent, which the stored response omits.
 TxnResult txn_result(const locks::Txn& asked, const locks::TxnDone& done) {
   using Kind = locks::OpResult::Kind;
   const std::vector<locks::TxnOp>& operations = done.succeeded ? asked.then : asked.orelse;
@@ -173,7 +173,7 @@ TxnResult txn_result(const locks::Txn& asked, const locks::TxnDone& done) {
   return result;
 }
 
-// Two requests of one seq may have the same hash, and then share a recorded answer.
+// Detects a hash collision: two requests with the same seq may then share a stored response.
 bool answer_fits(const locks::Body& body, const locks::Answer& answer) {
   if (const auto* acquire = std::get_if<locks::Acquire>(&body)) {
     const auto* granted = std::get_if<locks::Granted>(&answer);
@@ -191,7 +191,7 @@ bool answer_fits(const locks::Body& body, const locks::Answer& answer) {
 
 // -- a POST to a session --------------------------------------------------------------------------
 
-// Renews, makes the change if there is one, and reads what the session holds then.
+// Renews the session, executes the change if there is one, and then reads the session's holds.
 class SessionCall {
  public:
   SessionCall(Exchange& exchange, const SessionId& session, std::optional<Change> change,
@@ -233,16 +233,16 @@ class SessionCall {
     return change_ ? std::get_if<Body>(&change_->command.body) : nullptr;
   }
 
-  // If a renewal fails with its lease, a command that names the lease fails too. But the rules also
-  // refuse to renew a living lease that has a forbidden hold (A8). apply() doesn't look at that, so
-  // only the renewal's answer stops the command. A release is allowed even then.
+  // A change is normally sent along with the renewal: if the lease is gone, a command that names it
+  // fails too. But access rules also block the renewal of a live lease with a forbidden hold (A8).
+  // apply() doesn't check that, so the command must wait for the renewal, unless it is a release.
   bool must_wait_for_renewal() const {
     if (body_as<locks::Release>()) return false;
     return body_as<locks::Txn>() || exchange_.service().view().has_rules;
   }
 
-  // The leader can make that check itself when it proposes an acquire (A8). If it then turns the
-  // acquire down, the next attempt waits. Another node may be too old to know `isEarly`.
+  // An early acquire (A8) doesn't wait for the renewal, because the leader checks the lease's holds
+  // itself. If the leader drops it, the next attempt waits. A remote node may not know `isEarly`.
   bool may_go_early(const CellOfWay& cell) const {
     return body_as<locks::Acquire>() && !went_early_ && cell.is_local &&
            exchange_.service().view().takes_early_acquires;
@@ -273,7 +273,7 @@ class SessionCall {
     return read_own_lease(cell, session_, /*has_priority=*/batch_ == nullptr);
   }
 
-  // False: the batch has no room for this session's holds.
+  // Reserves space in the batch's response for this session's holds. Returns false if it is full.
   bool take_room() {
     if (batch_ == nullptr || has_room_) return true;
     if (batch_->holds >= BatchRoom::kMaxHolds) return false;
@@ -281,7 +281,7 @@ class SessionCall {
     return has_room_ = true;
   }
 
-  // A8: a hold that the rules have come to forbid stops renewals. Its holder may give it back.
+  // A8: a hold that the access rules now forbid blocks renewals, so renew again after the release.
   kj::Promise<Outcome> renew_after_release(CellOfWay& cell, kj::Promise<CommandResponse> sent) {
     return sent
         .then([this, &cell](CommandResponse&& results) {
@@ -304,10 +304,10 @@ class SessionCall {
     return settled.then([this, &cell] { return read_holds(cell); });
   }
 
-  // `queued` promises a place. On a slow disk the command may not have one yet at that time.
+  // Resolves at `at`, or later once the acquire is really queued, which a slow disk can delay.
   kj::Promise<void> when_queued(CellOfWay& cell, kj::TimePoint at) {
     return exchange_.timer().atTime(at).then([this, &cell]() -> kj::Promise<void> {
-      if (!take_room()) return kj::READY_NOW;  // read_holds() reports that
+      if (!take_room()) return kj::READY_NOW;  // read_holds() reports the error
       return read_lease(cell).then([this, &cell](LeaseResponse&& read) -> kj::Promise<void> {
         if (read.hasError() || read.getLease().getWaits() != 0) return kj::READY_NOW;
         return when_queued(cell, exchange_.timer().now() + kLookForWaitEvery);
@@ -321,7 +321,7 @@ class SessionCall {
     if (error == nullptr) {
       return answer_fits(change_->command.body, *answer_) ? Refusal() : unfitting_answer();
     }
-    if (error->code == ErrorCode::kUnknownClient) return of_another_name();  // its lease lives
+    if (error->code == ErrorCode::kUnknownClient) return of_another_name();  // its lease exists
     if (error->code == ErrorCode::kWouldBlock || error->code == ErrorCode::kLockDelay ||
         error->code == ErrorCode::kDeadlock) {
       return base::Error{error->code,
@@ -338,7 +338,7 @@ class SessionCall {
                        {}};
   }
 
-  // A 410 says that the session has ended. But a put may name another lease than the session's.
+  // Status 410 means that the session has ended, so avoid it if a put names another, dead lease.
   kj::Promise<Outcome> refuse_change(CellOfWay& cell, const base::Error& refusal) {
     if (refusal.code != ErrorCode::kLeaseNotFound || !body_as<locks::Txn>())
       return Outcome(refusal);
@@ -356,7 +356,7 @@ class SessionCall {
     if (is_lease_shown_) {
       return exchange_.in_turn(own_bytes, [this, &cell] { return check_grants(cell, 0); });
     }
-    // As an Answer, since Exchange::ask() would retry the error.
+    // Return an Answer rather than an Error, which Exchange::ask() would retry.
     if (!take_room()) return Outcome(error_answer(BatchRoom::refusal()));
     return read_lease(cell).then([this, &cell, own_bytes](LeaseResponse&& read) {
       const size_t bytes = own_bytes + read.totalSize().wordCount * sizeof(capnp::word);
@@ -368,14 +368,14 @@ class SessionCall {
     });
   }
 
-  // A recorded grant may have been released or forced since. Checks those from `first` on.
+  // Checks that the grants from index `first` are still held, as a stored response can be old.
   kj::Promise<Outcome> check_grants(CellOfWay& cell, size_t first) {
     const auto* granted = answer_ ? std::get_if<locks::Granted>(&*answer_) : nullptr;
     for (size_t i = first; granted != nullptr && i < granted->tokens.size(); ++i) {
       const std::pair hold{body_as<locks::Acquire>()->locks[i].name, granted->tokens[i].value};
       if (std::ranges::find(lease_.holds, hold) != lease_.holds.end()) continue;
       if (lease_.holds.size() == lease_.hold_count) return Outcome(hold_is_gone(hold));
-      auto request = cell.capability.verifyRequest();  // the list is cut
+      auto request = cell.capability.verifyRequest();  // lease_.holds is truncated
       request.setName(hold.first);
       request.setToken(hold.second);
       return request.send().then([this, &cell, hold, i](auto&& results) -> kj::Promise<Outcome> {
@@ -415,21 +415,21 @@ class SessionCall {
   Exchange& exchange_;
   const SessionId session_;
   const std::optional<Change> change_;
-  BatchRoom* const batch_;  // null: it is a request of its own
+  BatchRoom* const batch_;  // null if the request is not part of a batch
   const kj::TimePoint wait_until_;
-  uint32_t hold_count_ = 0;  // by the renewal
+  uint32_t hold_count_ = 0;  // as reported by the renewal
   bool has_room_ = false;
   bool went_early_ = false;
-  std::optional<locks::Answer> answer_;  // to the change, in this attempt
+  std::optional<locks::Answer> answer_;  // the change's response in the current attempt
   LeaseInfo lease_;
-  bool is_lease_shown_ = false;  // it came with the answer, which saves a follower a round trip
+  bool is_lease_shown_ = false;  // lease_ came with the response, which saves a round trip
 };
 
 kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,
                                   std::optional<Change> change, BatchRoom* batch = nullptr) {
   if (auto refusal = change ? locks::validate(change->command) : Refusal())
     return Outcome(*refusal);
-  if (batch == nullptr) exchange.make_urgent();  // each answer renews the session
+  if (batch == nullptr) exchange.make_urgent();  // every response also confirms a renewal
   const int64_t wait_ms = change ? change->wait_ms : renewal_wait_ms(exchange);
   const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change), batch);
   return exchange.ask(Exchange::Whom::kLeader, wait_ms,
@@ -454,7 +454,7 @@ kj::Promise<Outcome> attempt_close(CellOfWay& cell, const SessionId& session) {
       .then([&cell, session](locks::Answer&& answer) -> kj::Promise<Outcome> {
         const auto* error = std::get_if<base::Error>(&answer);
         if (error == nullptr || error->code != ErrorCode::kUnknownClient) return gone_unless(error);
-        // The record went after its lease, or the caller is a stranger. The lease tells which.
+        // The client record expired after its lease, or has another owner. The lease shows which.
         return read_own_lease(cell, session).then([](LeaseResponse&& read) {
           const base::Error why =
               read.hasError() ? rpc::read_error(read.getError()) : of_another_name();
@@ -473,7 +473,7 @@ base::Error BatchRoom::refusal() {
 
 kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& session, Change change,
                                      BatchRoom& room) {
-  // The leader reports a queued acquire itself. This wait is for a leader of release 0.5.
+  // The leader reports a queued acquire itself. This timeout is only for a leader of release 0.5.
   change.wait_ms = std::min(change.wait_ms, kShortestWaitMs);
   return call_session(exchange, session, std::move(change), &room);
 }
@@ -481,12 +481,12 @@ kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& sessio
 rpc::JsonValue body_of(const Exchange& exchange) {
   const Query none(exchange.request().query, {});
   const std::string& body = exchange.request().body;
-  const bool is_empty = body.empty() || body == "[]";  // PHP and Lua write an empty object so
+  const bool is_empty = body.empty() || body == "[]";  // how PHP and Lua encode an empty object
   return rpc::parse_json(is_empty ? std::string_view("{}") : body, "the body");
 }
 
-// Ids of clients and leases begin anew in each cell, so they may be another program's here.
-// Clients tell this refusal from their own cell's by the first words (docs/http.md).
+// Client and lease IDs are unique only within a cell, so here they may belong to another program.
+// Clients recognize this error by the prefix of its message (docs/http.md).
 Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
   const uint64_t cell = exchange.service().view().cell;
   if (cell == session.cell) return std::nullopt;
@@ -516,7 +516,7 @@ int64_t renewal_wait_ms(const Exchange& exchange) {
 }
 
 void write_renewal(rpc::JsonWriter& out, const SessionId& session, const LeaseInfo& lease) {
-  // The id is the client's word, so the lease's own TTL counts if it is shorter.
+  // The TTL in the session ID comes from the client, so use the lease's real TTL if it is shorter.
   const auto ttl_ms = std::min(session.ttl_ms, static_cast<uint64_t>(lease.ttl.count()));
   rpc::write_holds(out.count("validForMs", valid_for_ms(ttl_ms)), lease.holds);
   if (lease.holds.size() < lease.hold_count) out.count("holdCount", lease.hold_count);

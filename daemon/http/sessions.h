@@ -1,4 +1,4 @@
-// The routes that change something. Each goes through ClientRecord.command.
+// The routes that open, renew, change and close a session. Changes use ClientRecord.command.
 #pragma once
 
 #include <cstddef>
@@ -11,7 +11,7 @@
 
 namespace holdfast::daemon::http {
 
-// The path of a session is this and its id.
+// A session's path is this prefix followed by its ID.
 constexpr std::string_view kSessionsPath = "/v1/sessions/";
 
 Handler post_session;
@@ -22,8 +22,8 @@ Handler post_cancel;
 Handler post_txn;
 Handler delete_session;
 
-// What the changes of one batch share. Each result lists its session's holds. Those that must be
-// read separately are counted, so that a batch takes little more memory than a single request.
+// The memory budget that the changes of one batch share. Each result lists its session's holds.
+// Holds that need a separate read are counted, so a batch uses little more memory than one request.
 struct BatchRoom {
   static constexpr size_t kMaxHolds = 8192;
   static base::Error refusal();
@@ -31,24 +31,24 @@ struct BatchRoom {
   size_t holds = 0;
 };
 
-// Makes a change as its own route does, but without priority, and without waiting in a queue.
+// Executes a change as its own route would, but at low priority and without waiting for a lock.
 kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& session, Change change,
                                      BatchRoom& room);
 
-// The steps that they share with the renewal of many sessions.
+// Helpers that these routes share with the batch and renewal routes.
 
 using LeaseResponse = capnp::Response<wire::Cell::LeaseResults>;
 
 rpc::JsonValue body_of(const Exchange& exchange);
 locks::Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session);
-// Only after this node has answered the same request as the leader. It has applied the change by
-// then, so a stale read is new enough, and saves a confirm round.
+// Reads the session's lease. Call it only after the leader behind `cell` has responded to the same
+// request. It has applied the change by then, so a stale read suffices and saves a confirm round.
 kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session,
                                           bool has_priority = true);
-// How much longer than kRepeatForMs a renewal may wait for a slow leader. Only a client that
-// overlaps its attempts asks for that: others need the prompt 503 to try another node.
+// How much longer than kRepeatForMs a renewal may wait for a slow leader. Only clients that run
+// overlapping attempts ask for this. Others need a prompt 503, so that they can try another node.
 int64_t renewal_wait_ms(const Exchange& exchange);
-// The fields that say for how long the session is valid, and what it holds.
+// Writes the JSON fields for how long the session is valid, and for its holds.
 void write_renewal(rpc::JsonWriter& out, const SessionId& session, const LeaseInfo& lease);
 
 }  // namespace holdfast::daemon::http

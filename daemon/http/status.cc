@@ -17,7 +17,7 @@ class Survey {
  public:
   Survey(Exchange& exchange, bool is_alone) : exchange_(exchange), is_alone_(is_alone) {}
 
-  // All are asked at once. A later answer would make the earlier ones seem to lag.
+  // Queries all members at once, since nodes that were queried earlier would appear to lag.
   kj::Promise<Outcome> run() {
     const CellView view = exchange_.service().view();
     kj::Vector<kj::Promise<void>> asked;
@@ -34,7 +34,7 @@ class Survey {
   }
 
  private:
-  // A way that was kept may have broken since, so a member gets a second chance.
+  // Retries once, because a cached upstream connection may have broken since its last use.
   kj::Promise<void> ask_member(const base::Member& member) {
     return exchange_.ask_once(member.id, read_status_)
         .then([this, member](Outcome&& first) -> kj::Promise<void> {
@@ -61,7 +61,7 @@ class Survey {
   const bool is_alone_;
   std::vector<rpc::NodeReport> reports_;
   decltype(rpc::Vantage::errors) errors_;
-  std::optional<base::Error> refusal_;  // by this node
+  std::optional<base::Error> refusal_;  // the error from this node's own status call
   const CellWays::Attempt read_status_ = [this](wire::Cell::Client& cell) {
     return cell.statusRequest().send().then([this](auto&& response) {
       reports_.push_back(rpc::node_report(response.getStatus()));

@@ -1,4 +1,4 @@
-// GET /v1/status: this node asks every member, as `lockctl status` does.
+// GET /v1/status: this node queries every member, as `lockctl status` does.
 #pragma once
 
 #include "daemon/http/exchange.h"

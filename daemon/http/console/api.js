@@ -1,4 +1,4 @@
-// Reads of the HTTP API. Addresses are relative, so the page also works behind `lockctl console`.
+// Reads from the HTTP API. URLs are relative, so the page also works behind `lockctl console`.
 
 const PATIENCE_MS = 8000;
 const EVENTS_PER_PAGE = 500;
@@ -26,20 +26,20 @@ export class RecentEvents {
     this.filter = filter;
     this.wanted = wanted;
     this.items = [];
-    this.from = null; // the events above this revision are known
+    this.from = null; // all events after this revision have been fetched
     this.upto = null;
     this.oldest = 0n;
     this.stride = 256n;
   }
 
-  /** `read` is a function like get(). A look takes a few pages, so a long search takes several. */
+  /** Fetches a limited number of pages with `read`, a function like get(). Later calls continue. */
   async look(read, revision) {
     const now = BigInt(revision);
     if (this.upto === null) this.from = this.upto = now;
     if (now > this.upto) {
       const page = await this.page(read, this.upto);
       if (page.items.length === EVENTS_PER_PAGE || page.isCompacted) {
-        // Too much has happened to follow it: begin again at the newest.
+        // There are too many new events to catch up, so start again from the current revision.
         Object.assign(this, { items: [], from: now, upto: now, stride: 256n });
       } else {
         this.items.push(...page.items);

@@ -11,11 +11,11 @@ struct ConsoleFile {
   std::string_view bytes;
 };
 
-// The page may load and ask only its own node, and no other page may frame it.
+// Content-Security-Policy: the page may contact only its own origin, and can't be framed.
 constexpr std::string_view kConsolePolicy =
     "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 
-// Null if there is none at this path. The page itself is "/".
+// Returns null if there is no file at this path. The HTML page is at "/".
 const ConsoleFile* find_console_file(std::string_view path);
 
 }  // namespace holdfast::daemon

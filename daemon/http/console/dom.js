@@ -1,8 +1,8 @@
-// Builds and updates the page. Users' text only ever becomes a text node or an attribute's value.
+// Builds and updates the DOM. User-supplied text only ever becomes a text node or attribute value.
 
 const SVG_TAGS = new Set(["svg", "g", "rect", "path", "text", "title"]);
 
-/** Children may be nodes, texts, lists of them, or false for nothing. */
+/** Creates an element. Children may be nodes, strings, arrays of them, or false for nothing. */
 export function element(tag, attributes, ...children) {
   const made = SVG_TAGS.has(tag) || tag === "svg:a"
     ? document.createElementNS("http://www.w3.org/2000/svg", tag.replace("svg:", ""))
@@ -15,8 +15,8 @@ export function element(tag, attributes, ...children) {
 const keyOf = (node) => node.dataset?.key ?? "";
 
 /**
- * Makes `shown` look like `wanted` in place, so that focus, selection and scrolling stay. A node
- * with a data-key never turns into another one, so a selected command stays as it is, or goes.
+ * Updates `shown` in place to match `wanted`, which preserves focus, selection and scrolling. A
+ * node is reused only for the same data-key, so a selected command never turns into another.
  */
 export function update(shown, wanted) {
   if (shown.nodeType === Node.TEXT_NODE) {
@@ -44,7 +44,7 @@ export function update(shown, wanted) {
   }
 }
 
-/** A user's text, which can't turn the words around it. */
+/** Isolates user-supplied text, so that right-to-left characters can't reorder nearby words. */
 export const text = (words) => words !== "" && element("bdi", {}, words);
 export const quiet = (...words) => element("p", { class: "quiet" }, words);
 export const command = (line) => element("code", { class: "command", "data-key": line }, line);
@@ -52,25 +52,25 @@ export const lockAddress = (name) => `?lock=${encodeURIComponent(name)}`;
 export const lockLink = (name) =>
   element("a", { href: lockAddress(name), class: "name" }, text(name));
 
-/** A part of the page, with the command that says the same. */
+/** A section of the page, headed by the lockctl command that shows the same information. */
 export function section(title, line, ...content) {
   const heading = element("h2", {}, title);
   return element("section", { "data-key": heading.textContent },
     element("div", { class: "title" }, heading, command(line)), content);
 }
 
-/** Scrolls sideways if it is too wide, also by keyboard. */
+/** Wraps `content` so that it scrolls horizontally if it is too wide, also with the keyboard. */
 function wide(label, content) {
   return element("div", { class: "wide", tabindex: 0, role: "group", "aria-label": label },
     content);
 }
 
-// The page can't tell an empty cell from one whose rules hide everything.
+// The page can't tell an empty cell from one whose access rules hide everything.
 export const none = () => quiet("There are none, or none that you may see.");
 
 export function table(heads, rows) {
   if (rows.length === 0) return none();
-  // A phone shows each cell with its label, in place of the heads.
+  // On a narrow screen, data-label is shown with each table cell instead of the header row.
   const row = (cells) => element("tr", {},
     cells.map((cell, i) => element("td", { "data-label": heads[i] }, cell)));
   return wide(heads.join(", "), element("table", {},

@@ -1,4 +1,4 @@
-// Displays the cell's findings and its nodes. The nodes judge; this page has no threshold.
+// Displays the cell's findings and nodes. The nodes evaluate health; this page has no thresholds.
 
 import { command, element, quiet, section, table, text } from "./dom.js";
 import { bytes, duration } from "./words.js";
@@ -6,7 +6,7 @@ import { bytes, duration } from "./words.js";
 const GRADES = { critical: "bad", warning: "warn" };
 
 const sentence = (message) => `${message.charAt(0).toUpperCase()}${message.slice(1)}.`;
-/** Findings come with the worst first. A note is no fault. */
+/** Findings are sorted by severity, so the first decides. A note counts as healthy. */
 const gradeOf = ([worst]) => GRADES[worst?.severity] ?? "good";
 
 function certificateLeft(node) {
@@ -24,11 +24,11 @@ function headline({ status, failure }) {
   const cell = status.cell ? `Cell ${status.cell}` : "The cell is not bootstrapped yet";
   const margin = status.mayFail === 0 ? "no more nodes may fail"
     : `${status.mayFail} more ${status.mayFail === 1 ? "node" : "nodes"} may fail`;
-  // A node without a leader can't know the margin: the others may serve.
+  // Without a leader the margin is unknown: this node may be cut off while the others serve.
   return [verdict, " ", element("small", {}, cell, status.leader ? `: ${margin}.` : ".")];
 }
 
-/** Nodes that are open in the same way share an item. */
+/** Merges open_cell findings that differ only in the node ID into one item. */
 function withOpenCellOnce(findings) {
   const how = ({ message }) => message.replace(/^node \d+/, "");
   return findings.flatMap((each) => {
@@ -70,7 +70,7 @@ export function health(view) {
 }
 
 function nodeRow(node, findings) {
-  // Without a finding, a silent node is only out of this node's reach.
+  // An unreachable node without a finding is unreachable only from the responding node.
   const grade = node.role === "unreachable" && findings.length === 0 ? "quiet" : gradeOf(findings);
   const known = [[element("span", { class: grade, "aria-hidden": true }, "● "), `${node.id}`],
     text(node.address), node.role === "leader" ? element("b", {}, "leader") : node.role];

@@ -1,4 +1,4 @@
-// The page of one lock.
+// The page that shows one lock: its holders, waiters and history.
 
 import { RecentEvents } from "./api.js";
 import { element, quiet, section, table, text } from "./dom.js";

@@ -1,4 +1,4 @@
-// Chooses the page by its address, and reads it anew every two seconds, one request at a time.
+// Selects the page from the URL, and refreshes it every two seconds, one request at a time.
 
 import { Refusal, get } from "./api.js";
 import { element, quiet, update } from "./dom.js";
@@ -19,14 +19,14 @@ function choosePage(query) {
 }
 
 const page = choosePage(new URLSearchParams(location.search));
-// staleMs is the age of what a node said alone; null: a leader stands behind it.
+// staleMs is the age of data that was read without a leader, or null if the data is current.
 let view = { status: null, staleMs: null, sections: [] };
 
 const isSilence = (error) => error instanceof TypeError || error instanceof DOMException;
 
 async function look() {
   const status = await get("status");
-  // Behind a balancer or `lockctl console`, another node may answer than served this page.
+  // Behind a load balancer or `lockctl console`, the responding node may not have served this page.
   if (!status.findings) throw new Error("The responding node runs an older version. Reload.");
   const next = { status, identity: await get("whoami"), staleMs: null };
   const read = async (route, query = {}) => {
@@ -38,7 +38,7 @@ async function look() {
   try {
     next.sections = await page(read, status);
   } catch (error) {
-    // The findings stay on the page: they may say why the other reads fail.
+    // Keep the findings on the page, since they may explain why the other reads fail.
     if (!(error instanceof Refusal) && !isSilence(error)) throw error;
     const message = isSilence(error) ? "The node didn't respond to lock queries." : error.message;
     next.sections = [nodes(status), element("section", {}, quiet(message))];
@@ -53,7 +53,7 @@ async function refresh() {
     view.failure = isSilence(error) ? "This node does not answer. Try another one." : error.message;
   }
   const isOld = view.failure || view.staleMs !== null;
-  // update() takes nodes from its argument, and the sections may be shown again.
+  // Clone the tree: update() moves nodes out of its argument, and the sections may be shown again.
   const wanted = element("main", { class: isOld ? "old" : "" }, health(view), view.sections);
   update(document.querySelector("main"), wanted.cloneNode(true));
 }

@@ -1,4 +1,4 @@
-// The first page, and the results of a search.
+// The overview page and the search results page.
 
 import { RecentEvents } from "./api.js";
 import { lockLink, quiet, section, table, text } from "./dom.js";
@@ -57,7 +57,7 @@ export function eventTable(events) {
     (event) => [time(event.at), event.type, name(event), text(who(event)), text(details(event))]));
 }
 
-/** A page is a function that reads what it needs, and returns its sections. */
+/** Like every page, returns a function that fetches the page's data and returns its sections. */
 export function overviewPage() {
   const events = new RecentEvents({}, 12);
   return async (read, status) => {

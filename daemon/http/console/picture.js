@@ -1,5 +1,5 @@
-// Who waits for whom: the waiters on top, below them the lock and its holders, and below each
-// holder the locks that it waits for. A tree that is too wide for the screen becomes an outline.
+// Draws who waits for whom: the waiters on top, then the lock and its holders, and below each
+// holder the locks that it waits for. If the tree is too wide, it is drawn as an indented outline.
 
 import { element, lockAddress } from "./dom.js";
 import { duration, who } from "./words.js";
@@ -14,7 +14,7 @@ const OUTLINE = { indent: 22, gap: 18, leastWidth: 200, mostWidth: 480 };
 const SIDE_BY_SIDE = 4;
 const TITLE_LINES = 3;
 
-/** At most `most` boxes; the last one stands for those that find no room. */
+/** Returns at most `most` boxes. If there are more items, the last box says "N more". */
 function some(items, count, kind, boxOf, most = SIDE_BY_SIDE) {
   if (count <= most) return items.map(boxOf);
   const shown = items.slice(0, most - 1).map(boxOf);
@@ -46,7 +46,7 @@ function waiterBoxes(lock, most) {
   return some(lock.waiters, lock.waiterCount, "waiter", boxOf, most);
 }
 
-/** A very long title loses its middle: hosts differ at the start, and processes at the end. */
+/** Wraps a title. A long one is cut in the middle, since both its host and its PID matter. */
 function linesOf(box, width) {
   const perLine = Math.floor((width - 20) / LETTER);
   const room = perLine * TITLE_LINES;
@@ -99,7 +99,7 @@ function asTree(root, waiters) {
   return { shapes, width, height };
 }
 
-/** One box below the other. Boxes with the same parent are indented, and hang on its left edge. */
+/** Draws the boxes in one column. Siblings are indented, and joined to their parent's left edge. */
 function asOutline(root, waiters, room) {
   const width = Math.min(room, OUTLINE.mostWidth);
   const shapes = [];
@@ -128,12 +128,12 @@ function asOutline(root, waiters, room) {
   return { shapes, width, height: top - OUTLINE.gap };
 }
 
-/** `room` is the width that the picture may take. */
+/** Draws the diagram, in at most `room` pixels of width. */
 export function picture(lock, why, room) {
   const root = lockBox(lock.name, why.blockers,
     lock.capacity > 0 ? `semaphore, capacity ${lock.capacity}` : "lock");
   const tree = asTree(root, waiterBoxes(lock, SIDE_BY_SIDE));
-  // In a column the queue reads upwards: its first waiter is next to the lock.
+  // In the outline the queue is reversed, so that the first waiter is next to the lock.
   const { shapes, width, height } = tree.width <= room ? tree
     : asOutline(root, waiterBoxes(lock, 2).reverse(), room);
   return element("svg", { class: "picture", width, viewBox: `0 0 ${width} ${height + 1}`,

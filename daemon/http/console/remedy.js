@@ -1,7 +1,7 @@
-// The commands that end a stuck hold.
+// Suggests the commands that force the release of a stuck hold.
 //
-// They are for the holds that the page saw first, and they never change. A reader ends a holder's
-// process, the lock passes on, and then the reader runs the command: it must not hit the successor.
+// The commands are for the holds that the page saw first, and never change. If the user kills a
+// holder, the lock passes on, and a command that the user runs then must not hit the next holder.
 
 import { command, element, lockAddress, lockLink, quiet, text } from "./dom.js";
 import { lockctl, who } from "./words.js";
@@ -9,7 +9,7 @@ import { lockctl, who } from "./words.js";
 const HOLDS = 5;
 
 function offerFor(name, holder) {
-  // The command goes to a terminal, and a client chooses its own user and host.
+  // Sanitize the owner: the client chooses its user and host, and the command is run in a terminal.
   const victim = holder.kept ? "the minimum hold" : who(holder).replace(/[^\w@:./ -]/g, "?");
   return { token: holder.token, victim,
     line: lockctl("release-force", name, "--token", holder.token, "--reason", `stuck: ${victim}`) };
@@ -22,7 +22,7 @@ function caution(offer, lock, why) {
   return Boolean(cause) && ["This holder waits for ", lockLink(cause.lock), ". Look there first."];
 }
 
-/** Returns a function that makes the section, or false while the lock has had no holder. */
+/** Returns a function that builds the section, or returns false until the lock has a holder. */
 export function remedyFor(name) {
   let offers = [];
   return (lock, why) => {

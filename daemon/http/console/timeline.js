@@ -1,4 +1,4 @@
-// A lock's last holds and waits, each as a bar between the oldest one's beginning and now.
+// Draws a lock's recent holds and waits as bars, on a time axis from the oldest one until now.
 
 import { element, quiet, table, text } from "./dom.js";
 import { duration, who } from "./words.js";
@@ -6,7 +6,7 @@ import { duration, who } from "./words.js";
 const ROWS = 12;
 const ENDS = { release: "released", expire: "expired", force: "forced release", cancel: "gave up" };
 
-/** Each turn has its end, how long it held before that, and how long it waited before that. */
+/** Returns the recent holds and waits, each with its end time, time held and time waited. */
 function turnsOf(lock, events, now) {
   const grants = events.filter((event) => event.type === "grant");
   const waited = new Map(grants.map((grant) => [grant.token, grant.waitedMs]));

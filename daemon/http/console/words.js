@@ -1,8 +1,8 @@
-// Numbers, owners and commands as people read them.
+// Formats numbers, owners and commands for display.
 
 const TIME_UNITS = [["d", 86400e3], ["h", 3600e3], ["m", 60e3], ["s", 1e3]];
 
-/** At most two units: 350ms, 12s, 1h30m. */
+/** Formats a duration with at most two units: 350ms, 12s, 1h30m. */
 export function duration(ms) {
   const first = TIME_UNITS.findIndex(([, size]) => ms >= size);
   if (first < 0) return `${Math.max(0, Math.round(ms))}ms`;
@@ -18,7 +18,7 @@ export function bytes(count) {
   return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${unit}`;
 }
 
-/** In the browser's time zone: 2026-12-26 19:27:49. */
+/** Formats a time in the browser's time zone: 2026-12-26 19:27:49. */
 export function time(unixMs) {
   const at = new Date(Number(unixMs));
   const local = new Date(at.getTime() - at.getTimezoneOffset() * 60e3);
@@ -35,7 +35,7 @@ function quoted(word) {
   return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
 }
 
-/** A line for a POSIX shell. A name that begins like an option stands behind "--". */
+/** Builds a command line for a POSIX shell. A name that begins with "-" goes after "--". */
 export function lockctl(verb, name = "", ...options) {
   const named = name === "" ? [] : [name];
   const words = name.startsWith("-") ? [...options, "--", name] : [...named, ...options];
