@@ -1,4 +1,4 @@
-// Operators who wait for a part of a snapshot: first until enough is recorded, then for the writer.
+// Pending backup reads. Each waits until state.db is recent enough, and then for the writer thread.
 #pragma once
 
 #include <kj/async.h>
@@ -14,17 +14,17 @@ namespace holdfast::daemon {
 class BackupReaders {
  public:
   struct Wanted {
-    base::SnapshotId id = 0;  // 0: of a new snapshot
+    base::SnapshotId id = 0;  // 0: start a new snapshot
     uint64_t offset = 0;
     size_t max_bytes = 0;
-    base::Slot at_least;  // a new one holds the state through this slot
+    base::Slot at_least;  // a new snapshot must include this slot
   };
 
-  // A part without an id: too many wait already.
+  // Resolves to a part with ID 0 if too many reads are already pending.
   kj::Promise<base::SnapshotPart> add(const Wanted& wanted);
-  // Asks the writer for the parts that `recorded` allows.
+  // Passes to the writer thread each read that can be served now that `recorded` is in state.db.
   void ask(store::WriterThreads& writer, base::Slot recorded);
-  void on_part(base::SnapshotPart part);  // the writer answers in the order of asking
+  void on_part(base::SnapshotPart part);  // the writer responds in request order
 
  private:
   struct Reader {

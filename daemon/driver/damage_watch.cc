@@ -7,9 +7,9 @@
 namespace holdfast::daemon {
 namespace {
 
-// From the finding to the mending, so that whoever asked for the check hears what it found.
+// Repair starts this long after corruption is found, so that whoever ran the check gets the result.
 constexpr auto kMendAfter = base::Duration::from_ms(10'000);
-// And so that the other nodes hear of it: each asks once per election timeout.
+// The delay also lets the other nodes learn of the corruption: each asks once per election timeout.
 constexpr int64_t kMendAfterElections = 2;
 constexpr auto kRepeatUnmended = base::Duration::from_ms(600'000);
 

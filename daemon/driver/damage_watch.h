@@ -1,4 +1,4 @@
-// What is known about damage in this node's databases: when to check them, and when to mend (P11).
+// Tracks corruption in this node's databases, and schedules integrity checks and repairs (P11).
 #pragma once
 
 #include <algorithm>
@@ -11,24 +11,24 @@ namespace holdfast::daemon {
 
 class DamageWatch {
  public:
-  // `before`: what this process knew of the databases when it last had them open.
+  // `before` holds this process's results from the last time that it had the databases open.
   DamageWatch(Verification before, base::Duration check_every, base::Duration election,
               base::Instant now);
 
   const Verification& found() const { return found_; }
   base::Instant next_due() const { return std::min(check_at_, mend_at_); }
 
-  // True: the caller asks the writer to check both databases. False: a check is under way.
+  // Returns true if the caller should have both databases checked, or false if a check is running.
   bool begin_check();
   bool take_due_check(base::Instant now);
-  // True: the record is to be mended now. `may_discard_state`: the other nodes can do without it.
+  // Returns true if state.db should be repaired now. See Replica::may_discard_state().
   bool take_due_mending(base::Instant now, bool may_discard_state);
-  // Takes in what the writer found. Returns whether the record is damaged.
+  // Processes the writer threads' results. Returns true if they show that state.db is corrupt.
   bool on_finished(store::Finished& finished, bool others_vote, base::Instant now);
 
  private:
   Verification found_;
-  int checking_ = 0;  // databases whose check is under way
+  int checking_ = 0;  // the number of databases still being checked
   const base::Duration check_every_;
   const base::Duration mend_after_;
   base::Instant check_at_;

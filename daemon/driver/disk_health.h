@@ -11,9 +11,9 @@ namespace holdfast::daemon {
 
 class DiskHealth {
  public:
-  // How long a transaction of log.db took, which every change of the cell waits for.
+  // Records the duration of a log.db transaction, which every change to the cell waits for.
   void wrote(uint64_t us, base::Instant now);
-  // The median of the last writes, so a disk that was busy once isn't slow. 0: none was recent.
+  // The median of the last writes, which ignores a single slow one. 0 if there is no recent write.
   base::Duration usual_write(base::Instant now) const;
 
  private:

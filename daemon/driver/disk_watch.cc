@@ -22,15 +22,15 @@ namespace {
 
 constexpr auto kLookInterval = std::chrono::milliseconds(200);
 
-// Which file a name means. Nothing else is asked for: since Linux 6.13 a file whose times were
-// looked at costs the next fdatasync one block more.
+// Identifies the file at a path. Timestamps are deliberately not queried: since Linux 6.13, reading
+// them makes the file's next fdatasync write one more block.
 struct FileIdentity {
   uint64_t device = 0;
-  uint64_t inode = 0;  // 0: there is none
+  uint64_t inode = 0;  // 0: the file doesn't exist
   bool operator==(const FileIdentity&) const = default;
 };
 
-// Nothing: it can't be told at the moment.
+// Returns nullopt if statx() fails for a reason other than a missing file.
 std::optional<FileIdentity> identity_of(const std::string& path) {
   struct statx found {};
   if (::statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &found) != 0) {
@@ -40,8 +40,8 @@ std::optional<FileIdentity> identity_of(const std::string& path) {
   return FileIdentity{uint64_t{found.stx_dev_major} << 32 | found.stx_dev_minor, found.stx_ino};
 }
 
-// Whether the directory has the very file that this process holds locked, whatever its number is:
-// on some network file systems that changes by itself.
+// Whether the directory's lock file is the one that this process has locked. This doesn't rely on
+// inode numbers, which can change spontaneously on some network file systems.
 bool holds_directory(const std::string& dir) {
   const int file = ::open((dir + "/lock").c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0) return false;
@@ -53,8 +53,8 @@ bool holds_directory(const std::string& dir) {
   return is_ours;
 }
 
-// Writes the first byte of the lock file anew, which takes no room and changes nothing. Returns the
-// errno if the disk is at fault, and not for a lack of descriptors.
+// Rewrites the first byte of the lock file, which needs no space and changes nothing. Returns errno
+// if the disk is at fault, and otherwise 0, even if the process is out of file descriptors.
 int write_for_test(const std::string& dir) {
   errno = 0;
   const int file = ::open((dir + "/lock").c_str(), O_RDWR | O_CLOEXEC);
@@ -93,7 +93,7 @@ struct DiskWatch::Impl {
     next_state = dir + "/" + state_file;
   }
 
-  // Nothing is asked of the disk under the mutex: the loop takes it, too.
+  // The thread's main loop. It does no I/O under the mutex, which the event loop also takes.
   void serve() {
     while (!sleep()) {
       const std::string wrong = find_replaced();
@@ -113,14 +113,14 @@ struct DiskWatch::Impl {
     probe = {std::nullopt, error, rpc::boottime_now() - began, probe.took};
   }
 
-  // Returns whether it was woken to end.
+  // Returns true if the thread should exit.
   bool sleep() {
     follow_state();
     std::unique_lock lock(mutex);
     return woken.wait_for(lock, kLookInterval, [this] { return closed; });
   }
 
-  // Returns whether another file is the record since the last call: the old one may be gone.
+  // Returns true if use() has switched the state file since the last call. The old one may be gone.
   bool follow_state() {
     std::string next;
     {
@@ -145,7 +145,7 @@ struct DiskWatch::Impl {
       if (!now || *now == known) continue;
       if (now->inode == 0) return path + " was removed";
       if (identity_of(lock) == files[lock] || !holds_directory(dir)) return path + " was replaced";
-      files.clear();  // numbers mean nothing here
+      files.clear();  // inode numbers aren't stable on this file system
       return "";
     }
     return "";
@@ -154,12 +154,12 @@ struct DiskWatch::Impl {
   const std::string dir;
   const std::shared_ptr<store::SpaceReserve> space;
   const std::function<void(std::string)> on_replaced;
-  // The thread's own, once it runs.
+  // Accessed only by the monitoring thread, once it has started.
   std::map<std::string, FileIdentity> files;
-  std::string state;  // the path of the record
+  std::string state;  // the path of the current state file
   std::mutex mutex;
   std::condition_variable woken;
-  // Under the mutex.
+  // Guarded by the mutex.
   std::string next_state;
   Probe probe;
   bool closed = false;

@@ -1,9 +1,9 @@
-// A thread that looks after the data directory: whether it is still the one that was opened, how
-// much room the disk has, and whether it still takes a write.
+// A thread that monitors the data directory: whether it is still the one that was opened, how much
+// free space the disk has, and whether the disk still accepts writes.
 //
-// A daemon whose files were replaced goes on writing into deleted ones, and what it promises there
-// is gone with its next start. So a few times a second the names are asked which files they mean.
-// That may stand still with the disk, which is why no other thread does it.
+// If its files are replaced, a daemon keeps writing to the deleted ones, and loses its Paxos
+// promises at the next start. So this thread checks the files' inodes a few times a second. The
+// check has its own thread because it can block when the disk stalls.
 #pragma once
 
 #include <functional>
@@ -18,21 +18,21 @@ namespace holdfast::daemon {
 
 class DiskWatch {
  public:
-  // `on_replaced` is called on the thread, once, with what is wrong, in words.
+  // The monitoring thread calls `on_replaced` at most once, with a description of the problem.
   DiskWatch(std::string dir, const std::string& state_file,
             std::shared_ptr<store::SpaceReserve> space,
             std::function<void(std::string)> on_replaced);
   ~DiskWatch();
 
-  // Another file is the record from now on. Called before the old one goes.
+  // Switches to monitoring a new state file. Call it before deleting the old one.
   void use(const std::string& state_file);
 
-  // Makes a test write soon, unless one is under way.
+  // Schedules a test write, unless one is already pending.
   void probe(base::Instant now);
   struct Probe {
-    std::optional<base::Instant> since;          // one is under way
-    int error = 0;                               // the errno of the last one
-    base::Duration took = {}, took_before = {};  // the last two
+    std::optional<base::Instant> since;          // set while a test write is pending
+    int error = 0;                               // the errno of the last test write
+    base::Duration took = {}, took_before = {};  // the durations of the last two test writes
   };
   Probe last_probe() const;
 

@@ -1,4 +1,4 @@
-// Writes to the log what a turn changed for the node: its notices, its role, its founding.
+// Logs what happened to the node in a turn: its notices, role changes and bootstrap progress.
 #pragma once
 
 #include <cstdint>
@@ -14,9 +14,9 @@ class NodeNews {
  public:
   void tell_role(const node::Node& node, const node::Effects& fx);
   void tell_founding(const paxos::Replica& replica, bool is_joining);
-  // Each ballot in which somebody leads counts, also if the same node leads again: clients felt it.
+  // Counts every ballot that had a leader, even the same node again, since clients notice each one.
   uint64_t leader_changes() const { return leader_changes_; }
-  // Another node leads than before. The first leader that this node sees is no change.
+  // Counts only changes to a different leader. The first leader that this node sees doesn't count.
   uint64_t new_leaders() const { return new_leaders_; }
 
  private:

@@ -1,4 +1,4 @@
-// Questions to state.db, answered on threads of their own: old events, SQL, older backups.
+// Runs state.db queries on reader threads: for old events, SQL, and older clients' backups.
 #pragma once
 
 #include <cstdint>
@@ -16,14 +16,14 @@ class RecordQuestions {
  public:
   using Answered = std::function<void(store::StateAnswer&&)>;
 
-  // The SQL thread calls `await_checkpoint` before a question, so that the WAL stays bounded.
+  // The SQL thread calls `await_checkpoint` before each query, so that the WAL stays bounded.
   RecordQuestions(rpc::EventLoop& loop, const std::string& path,
                   std::function<void()> await_checkpoint, std::function<void()> on_backup);
 
-  // Both return the question's name, or 0 if too many are under way. `answered` is called once, on
-  // the loop, unless the question is forgotten before.
+  // Both ask functions return the query's ID, or 0 if too many are pending. `answered` is called
+  // once, on the event loop, unless forget() is called first.
   uint64_t ask_events(store::StateQuestion question, Answered answered);
-  // It waits for an on_recorded() that reaches `at_least`.
+  // The query starts only once on_recorded() has reached `at_least`.
   uint64_t ask_current(store::StateQuestion question, base::Slot at_least, Answered answered);
   void forget(uint64_t name);
 
@@ -42,8 +42,8 @@ class RecordQuestions {
   std::unordered_map<uint64_t, Answered> asked_;
   uint64_t last_name_ = 0;
   std::vector<Waiting> waiting_;
-  const std::function<void()> on_backup_;  // one was read to its end
-  store::ReaderThread events_, sql_;       // two, so that watchers don't wait for SQL
+  const std::function<void()> on_backup_;  // called when a backup has been read completely
+  store::ReaderThread events_, sql_;       // separate, so that watchers don't wait for SQL
 };
 
 }  // namespace holdfast::daemon
