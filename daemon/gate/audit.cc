@@ -13,7 +13,7 @@ namespace {
 constexpr auto kAuditLineEvery = base::Duration::from_ms(1000);
 constexpr size_t kMaxAuditDetailBytes = 1000;
 
-// A token bucket in one number: `at_once` lines, and then one for each kAuditLineEvery.
+// A token bucket stored as one timestamp: a burst of `at_once` lines, then one per kAuditLineEvery.
 struct AuditRate {
   const char* name;
   int64_t at_once;
@@ -28,7 +28,7 @@ struct AuditRate {
   }
 };
 
-// In the order of AuditEvent. A script may well set many rules at once.
+// In the order of AuditEvent. Rule changes get large bursts, since a script may make many at once.
 std::array<AuditRate, 11> audit_rates = {{{"rule-set", 1000},
                                           {"rule-removed", 1000},
                                           {"rules-enabled", 100},
@@ -41,7 +41,7 @@ std::array<AuditRate, 11> audit_rates = {{{"rule-set", 1000},
                                           {"refused", 20},
                                           {"banned", 20}}};
 
-// Ends before a character of UTF-8, not inside one.
+// Truncates `text` at a UTF-8 character boundary.
 std::string_view shortened_detail(std::string_view text) {
   if (text.size() <= kMaxAuditDetailBytes) return text;
   size_t size = kMaxAuditDetailBytes;
@@ -76,7 +76,7 @@ void audit_refusal(const base::Error& refusal) {
 
 void audit_left_out(base::Instant now) {
   for (AuditRate& rate : audit_rates) {
-    // While the flood lasts, its own lines carry the count.
+    // While a flood continues, audit() reports the count in its own lines.
     if (rate.left_out == 0 || !rate.take(now - kAuditLineEvery)) continue;
     log_info("audit",
              {{"event", rate.name}, {"left_out", std::to_string(std::exchange(rate.left_out, 0))}});

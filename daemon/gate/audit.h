@@ -1,8 +1,8 @@
-// Who did what: lines of the log with the message "audit" (docs/access.md). Load pushes such events
-// out of the cell's history, but not out of the log.
+// The audit log: lines with the message "audit" in the daemon's log (docs/access.md). Under load,
+// such events are soon trimmed from the cell's history, but they stay in this log.
 //
-// Each event has a rate of its own, so a flood of one kind hides no other. Only the loop's thread
-// may call these.
+// Each kind of event has its own rate limit, so a flood of one kind can't hide another. Call these
+// functions only on the event loop's thread.
 #pragma once
 
 #include <cstdint>
@@ -28,16 +28,16 @@ enum class AuditEvent : uint8_t {
 };
 
 struct AuditFields {
-  std::string_view who = {};  // the proven name
+  std::string_view who = {};  // the authenticated identity
   std::string_view certificate = {};
   std::string_view name = {};  // of a lock, or a prefix
   std::string_view detail = {};
 };
 
 void audit(AuditEvent event, const AuditFields& fields);
-// Of a call that was refused for who made it.
+// Audits a call that was rejected because of the caller's identity.
 void audit_refusal(const base::Error& refusal);
-// Says how many lines were left out, of each event whose rate allows a line again.
+// Logs the number of suppressed lines, for each kind of event whose rate limit allows a line again.
 void audit_left_out(base::Instant now);
 
 }  // namespace holdfast::daemon

@@ -13,13 +13,13 @@
 namespace holdfast::daemon {
 namespace {
 
-// Neither a Cap'n Proto frame, nor TLS, nor HTTP begins with two of these bytes.
+// No Cap'n Proto, TLS or HTTP connection begins with this byte twice.
 constexpr kj::byte kCallBackByte = 0xfe;
 struct CallBackOpening {
   uint64_t mark = 0x0101'0101'0101'0101ULL * kCallBackByte;
   uint64_t number = 0;  // little-endian
 };
-constexpr size_t kMaxCallBackDials = 1024;  // at once
+constexpr size_t kMaxCallBackDials = 1024;  // concurrent connection attempts
 
 }  // namespace
 

@@ -1,8 +1,8 @@
-// Call-backs: connections to a member that this node can't dial, but that can dial this node.
+// Call-backs: reverse connections from a member that can connect to this node, but not vice versa.
 //
-// Such a member may lead, and this node must still pass its clients' calls on. So it sends a random
-// number over the member's link. The member dials this node, and begins with that number. From then
-// on both sides act as if this node had dialled, so TLS proves the same as on any connection.
+// If such a member is the leader, this node must still relay its clients' calls to it. So it sends
+// a random number over the peer link, and the member connects back and sends that number first.
+// Both sides then act as if this node had connected, so TLS authenticates them as usual.
 #pragma once
 
 #include <kj/async.h>
@@ -28,25 +28,25 @@ class CallBacks : private kj::TaskSet::ErrorHandler {
 
   explicit CallBacks(rpc::UvEventPort& port) : port_(port) {}
 
-  // -- the node that can't dial -------------------------------------------------------------------
-  // `find` gives the channel that a member has dialled, if this node has no working one of its own.
+  // -- the node that requests the call-back -------------------------------------------------------
+  // `find` returns the channel that a member opened, unless this node has a working outgoing one.
   void set_channels(std::function<rpc::PeerChannel*(base::NodeId)> find) {
     find_ = std::move(find);
   }
   bool is_needed_for(base::NodeId member) const { return find_ && find_(member) != nullptr; }
   kj::Promise<Stream> ask(base::NodeId member);
   bool is_waiting() const { return !waiting_.empty(); }
-  // Fails if this accepted connection is a call-back. Its socket then goes to the caller of ask().
+  // If the accepted connection is a call-back, hands its socket to the caller of ask(), and fails.
   kj::Promise<void> intercept(rpc::BufferedStream& stream);
 
-  // -- the member ---------------------------------------------------------------------------------
+  // -- the member that calls back -----------------------------------------------------------------
   void set_server(std::function<void(Stream, std::string peer)> serve) {
     serve_ = std::move(serve);
   }
   void call(const rpc::Address& address, uint64_t number);
 
  private:
-  void taskFailed(kj::Exception&&) override {}  // the other node's ask() fails, and says so
+  void taskFailed(kj::Exception&&) override {}  // the other node's ask() reports the failure
 
   rpc::UvEventPort& port_;
   std::function<rpc::PeerChannel*(base::NodeId)> find_;

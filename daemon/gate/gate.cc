@@ -46,7 +46,7 @@ Gate::Gate(rpc::UvEventPort& port, const Config& config, const NodeView& access)
                }).eagerlyEvaluate([](kj::Exception&& error) { KJ_LOG(FATAL, error); });
 }
 
-// -- connections that come in ---------------------------------------------------------------------
+// -- incoming connections -------------------------------------------------------------------------
 
 kj::Promise<rpc::Proof> Gate::greet(rpc::BufferedStream& stream,
                                     const std::shared_ptr<rpc::ConnectionHandle>& connection) {
@@ -110,7 +110,7 @@ void Gate::tell_refusal(const std::string& peer, const std::string& why) {
 
 // -- other nodes ----------------------------------------------------------------------------------
 
-// Rules mean nothing if a stranger can vote, whatever somebody has made of this node's setting.
+// Access rules are useless if an unauthenticated node can vote, so they override the TLS mode.
 bool Gate::takes_plain_nodes() const {
   return mode_ != rpc::TlsMode::kRequired && !access_.rules_enabled();
 }
@@ -157,7 +157,7 @@ std::optional<kj::Promise<kj::Own<rpc::BufferedStream>>> Gate::dial_member(base:
   if (call_backs_.is_needed_for(member)) {
     return dial({}, kRole, [this, member] { return call_backs_.ask(member); });
   }
-  // A member that has moved stays reachable, and whoever took its address is not dialled.
+  // Use the last working address, not the configured one, which another host may have taken over.
   const auto found = reached_.find(member);
   if (found == reached_.end()) return std::nullopt;
   return dial(found->second, kRole);
@@ -176,7 +176,7 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address
                          handshakes_->runner({role == rpc::TlsSession::Role::kPeer, "to " + host}));
     return shaken.then([stream = kj::mv(stream)]() mutable { return kj::mv(stream); });
   };
-  // A node that is away, or slow, is no reason to do without TLS.
+  // Fall back to plaintext only if TLS itself failed, never because the node is down or slow.
   const auto fall_back = [this, address, connect](kj::Exception&& error) -> kj::Promise<Stream> {
     const auto refused = rpc::read_refused_entry(error);
     if (!refused || !takes_plain_nodes()) return kj::mv(error);
@@ -191,7 +191,7 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address
   return connect().then(kj::cp(secure)).catch_(kj::cp(fall_back));
 }
 
-// -- what operators are told ----------------------------------------------------------------------
+// -- warnings and status for operators ------------------------------------------------------------
 
 void Gate::warn_of_expiry(const rpc::Proof& proof, base::Instant now) {
   if (proof.expires_ms == 0 || proof.is_node() || warned_at_.size() >= kMaxWarnedNames) return;

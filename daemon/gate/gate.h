@@ -1,5 +1,5 @@
-// The gate of a node: it finds out who is at the other end of each connection, in both directions,
-// as the setting `tls` says (A10).
+// The gate authenticates the other end of each of a node's connections, incoming and outgoing,
+// according to the setting `tls` (A10).
 #pragma once
 
 #include <kj/async.h>
@@ -32,30 +32,30 @@ class Gate {
   KJ_DISALLOW_COPY(Gate);
 
   rpc::TlsMode mode() const { return mode_; }
-  // For rpc::Server::set_greeter().
+  // Authenticates an incoming connection, for rpc::Server::set_greeter().
   kj::Promise<rpc::Proof> greet(rpc::BufferedStream& stream,
                                 const std::shared_ptr<rpc::ConnectionHandle>& connection);
-  // Dials another node, with this node's certificate if it can. `role` is kPeer for a link.
+  // Connects to another node, with this node's certificate if possible. Peer links use kPeer.
   kj::Promise<kj::Own<rpc::BufferedStream>> dial(const rpc::Address& address,
                                                  rpc::TlsSession::Role role,
                                                  rpc::Connect connect = nullptr);
-  // For calls that are passed on: dials where the member answered last, or has it call back.
-  // nullopt: it has not answered yet.
+  // Opens a connection for relayed calls: to the address at which the member last responded, or by
+  // a call-back. Returns nullopt if the member has not responded yet.
   std::optional<kj::Promise<kj::Own<rpc::BufferedStream>>> dial_member(base::NodeId member);
   CallBacks& call_backs() { return call_backs_; }
-  // Why the other side can't be a node of this cell; empty: it can.
+  // Returns why the other side is not accepted as a node of this cell, or "" if it is.
   std::string refuse_as_node(const rpc::Proof& proof) const;
-  // Why a client that came this way can't call here; empty: it can.
+  // Returns why clients on this kind of channel are rejected, or "" if they are accepted.
   std::string refuse_channel(rpc::Proof::Channel channel) const;
-  // Called once a second while TLS is on: a ban also ends connections that are open.
+  // `call` runs once a second while TLS is on, so that a ban can also close open connections.
   void set_on_review(std::function<void()> call) { on_review_ = std::move(call); }
   bool is_node_name(const std::string& name);
 
-  // -- what the links with the members have shown ------------------------------------------------
+  // -- members' certificates and addresses, as seen on the peer links -----------------------------
   void note_proof(base::NodeId member, const rpc::Proof& proof);
   void note_address(base::NodeId member, const rpc::Address& at) { reached_[member] = at; }
-  // Of the certificate that the member showed last, also if it is gone; of this node, its own. The
-  // fingerprint is empty if there was none since this process started.
+  // The identity in the certificate that the member last presented, even if it is now down, or this
+  // node's own. The fingerprint is empty if it has presented none since this process started.
   base::Principal principal_of(base::NodeId member);
 
   TlsFacts facts();
@@ -76,7 +76,7 @@ class Gate {
                                        const std::shared_ptr<rpc::ConnectionHandle>& connection);
   void tell_refusal(const std::string& peer, const std::string& why);
   void warn_of_expiry(const rpc::Proof& proof, base::Instant now);
-  // Tells the log when the files have changed.
+  // Returns the current TLS context, and logs any change to the certificate files.
   const rpc::TlsContext& context();
   kj::Promise<void> review_for_ever();
 
@@ -86,12 +86,12 @@ class Gate {
   const rpc::TlsMode mode_;
   const bool listens_beyond_loopback_;
   const std::shared_ptr<rpc::Credentials> credentials_;  // null while TLS is off
-  const std::unique_ptr<Handshakes> handshakes_;         // likewise
+  const std::unique_ptr<Handshakes> handshakes_;         // null while TLS is off
   UnixNames unix_names_;
   CallBacks call_backs_{port_};
   PlainHosts plain_hosts_;
-  std::vector<std::weak_ptr<rpc::ConnectionHandle>> proven_;  // came in, with a certificate
-  std::map<std::string, base::Instant> warned_at_;            // of the last day, by a client's name
+  std::vector<std::weak_ptr<rpc::ConnectionHandle>> proven_;  // incoming, with a certificate
+  std::map<std::string, base::Instant> warned_at_;            // last expiry warning, by client name
   std::map<base::NodeId, base::Principal> shown_;
   std::map<base::NodeId, rpc::Address> reached_;
   std::function<void()> on_review_;
@@ -99,7 +99,7 @@ class Gate {
   rpc::TlsContext told_context_;
   std::string told_fault_;
   Throttle refusals_, fall_backs_;
-  kj::Promise<void> reviewing_ = nullptr;  // last: uses all of the above
+  kj::Promise<void> reviewing_ = nullptr;  // declared last, because it uses the other members
 };
 
 }  // namespace holdfast::daemon

@@ -16,8 +16,8 @@
 namespace holdfast::daemon {
 namespace {
 
-// A handshake keeps its place until it has waited this long for its client. Its wait for a thread
-// doesn't count: else a crowd would push itself out, and none would ever finish.
+// A handshake counts as stalled once it has waited this long for its client. Time spent waiting for
+// a thread is excluded, or under load the handshakes would evict each other and none would finish.
 constexpr auto kClientHadItsTime = base::Duration::from_ms(1000);
 constexpr unsigned kMaxHandshakeThreads = 4;
 
@@ -26,7 +26,7 @@ struct HandshakeStep {
   std::function<void()> work;
 };
 
-// How long a handshake has waited for its client, between all of its steps.
+// The total time that a handshake has spent waiting for its client, between its steps.
 class ClientWait {
  public:
   void begin(base::Instant now) { since_ = now; }
@@ -43,7 +43,7 @@ class ClientWait {
   base::Instant since_ = base::kNever;
 };
 
-// The steps that wait for a thread.
+// The handshake steps that are waiting for a thread, in one queue per host.
 class StepLanes {
  public:
   bool empty() const { return turns_.empty(); }
@@ -78,8 +78,8 @@ class StepLanes {
   }
 
  private:
-  std::map<std::string, std::deque<HandshakeStep>> lanes_;  // none is empty
-  std::deque<std::string> turns_;                           // their hosts
+  std::map<std::string, std::deque<HandshakeStep>> lanes_;  // by host; no queue is empty
+  std::deque<std::string> turns_;                           // the hosts in round-robin order
 };
 
 }  // namespace
@@ -94,22 +94,22 @@ struct Handshakes::State : std::enable_shared_from_this<State> {
   rpc::UvEventPort& port;
   std::vector<std::thread> threads;
 
-  // Only the loop's thread uses these. The arrays are by Lane::is_of_peers.
+  // Only the event loop's thread uses these. The arrays are indexed by Lane::is_of_peers.
   uint64_t last_name = 0;
   uint64_t dropped_total = 0;
-  std::map<uint64_t, kj::Own<kj::PromiseFulfiller<void>>> awaited;  // steps
-  using Places = std::map<uint64_t, Place*>;                        // the oldest first
+  std::map<uint64_t, kj::Own<kj::PromiseFulfiller<void>>> awaited;  // pending steps
+  using Places = std::map<uint64_t, Place*>;                        // oldest first
   std::array<Places, 2> places;
   std::array<std::map<std::string, Places>, 2> places_of_host;
 
-  std::mutex mutex;  // for the rest
+  std::mutex mutex;  // guards the members below
   std::condition_variable changed;
   std::array<StepLanes, 2> waiting;
   bool peers_had_turn = false;
   bool stops = false;
 };
 
-// The place of one unfinished handshake. Its promise fails when another handshake takes it.
+// Counts one unfinished handshake against the limits. Its promise fails if it is evicted.
 class Handshakes::Place {
  public:
   Place(kj::PromiseFulfiller<void>& taken, std::shared_ptr<State> state, Lane lane,
@@ -156,7 +156,7 @@ bool Handshakes::State::make_room(const Lane& lane) {
   Place* evicted = std::ranges::max_element(rivals, {}, waited)->second;
   if (evicted->waited(now) < kClientHadItsTime) {
     if (is_host_full) return false;
-    // A few hosts must not fill the queue for all others. The newest has cost the least so far.
+    // Don't let a few hosts crowd out the rest. Evict the newest handshake, which has cost least.
     const auto size = [](const auto& each) { return each.second.size(); };
     const Places& fullest = std::ranges::max_element(hosts, {}, size)->second;
     if (fullest.size() <= (of_host != hosts.end() ? of_host->second.size() : 0) + 1) return false;
@@ -188,7 +188,7 @@ void Handshakes::State::work_until_stopped() {
     std::unique_lock lock(mutex);
     changed.wait(lock, [this] { return stops || !waiting[0].empty() || !waiting[1].empty(); });
     if (stops) return;
-    // Anybody can claim to be a peer, so peers don't get every turn.
+    // Anybody can claim to be a peer, so peers and clients alternate.
     peers_had_turn = !waiting[1].empty() && (!peers_had_turn || waiting[0].empty());
     const HandshakeStep step = waiting[peers_had_turn].take();
     lock.unlock();
@@ -218,7 +218,7 @@ Handshakes::~Handshakes() {
 }
 
 rpc::RunStep Handshakes::runner(Lane lane) {
-  // A handshake that has begun goes first, so that the work spent on it isn't lost.
+  // Later steps go to the front of the lane, so that the work already spent isn't wasted.
   return [state = state_, lane = std::move(lane),
           has_begun = std::make_shared<bool>(false)](std::function<void()> work) {
     return state->run(lane, std::move(work), std::exchange(*has_begun, true));

@@ -1,8 +1,8 @@
-// TLS handshakes cost far more than calls do. They run on threads, so that the loop goes on
-// renewing leases while thousands of clients come back after a failover.
+// Runs TLS handshakes, which cost far more than calls, on worker threads. The event loop can then
+// keep renewing leases while thousands of clients reconnect after a failover.
 //
-// Steps wait in lanes, one for each host, and the lanes take turns: a flood from one host delays
-// another by one step. The links between nodes have lanes of their own, which get every other turn.
+// Handshake steps wait in one queue (lane) per host, served round-robin, so a flood from one host
+// delays another by only one step. Peer links have separate lanes, which get every other step.
 #pragma once
 
 #include <kj/async.h>
@@ -16,9 +16,9 @@
 
 namespace holdfast::daemon {
 
-// Unfinished handshakes of connections that came in. Each holds some tens of kilobytes.
+// Limits on unfinished incoming handshakes, each of which uses tens of kilobytes.
 constexpr size_t kMaxHandshakesPerHost = 512;
-constexpr size_t kMaxHandshakes = 4096;  // of clients, and as many of peers
+constexpr size_t kMaxHandshakes = 4096;  // for clients and for peers, separately
 
 class Handshakes {
  public:
@@ -31,13 +31,13 @@ class Handshakes {
   ~Handshakes();
   KJ_DISALLOW_COPY(Handshakes);
 
-  // For the steps of one handshake.
+  // Returns the function that runs the steps of one handshake on the worker threads.
   rpc::RunStep runner(Lane lane);
-  // The handshake of a connection that came in. At a limit it takes the place of the one that has
-  // waited longest for its client, if that client has had its time. At the limit of all hosts, it
-  // may also take the newest place of the host that has most. Else it fails.
+  // Performs an incoming handshake. At a limit, it evicts the handshake that has waited longest for
+  // its client, if that wait is long enough. At the overall limit, it may instead evict the newest
+  // handshake of the host that has the most. If it can evict none, it fails.
   kj::Promise<void> accept(rpc::BufferedStream& stream, const rpc::TlsContext& context, Lane lane);
-  uint64_t dropped_total() const;  // at a limit
+  uint64_t dropped_total() const;  // handshakes evicted or rejected at a limit
 
  private:
   struct State;

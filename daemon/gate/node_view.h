@@ -1,4 +1,4 @@
-// What the gate reads of its node: the rules, as the node has applied them.
+// The gate's view of its node: the access rules that the node has applied.
 #pragma once
 
 #include "lockcore/base/principal.h"
@@ -11,7 +11,7 @@ class NodeView {
   virtual const locks::LockTable& table() const = 0;
 
   bool rules_enabled() const { return table().meta().rules_enabled; }
-  // A4: only the ban of a certificate applies to a node. All nodes may share a name or a group.
+  // A4: only a certificate ban applies to a node, because all nodes may share a name or a group.
   bool is_banned_node(const base::Principal& who) const {
     return rules_enabled() && table().rules().ban_of_node(who) != nullptr;
   }

@@ -1,4 +1,4 @@
-// The hosts that still come without TLS: an operator reads them before requiring it.
+// The hosts that still connect without TLS. An operator checks this list before requiring TLS.
 #pragma once
 
 #include <algorithm>
@@ -29,8 +29,8 @@ class PlainHosts {
     hosts_[name].seen = now;
   }
 
-  // Each new client asks for a status, and so comes here. Many connections are walked less often,
-  // or connecting would take quadratic time.
+  // Removes closed connections and old hosts. Each new client's status call gets here, so the scan
+  // runs less often the more connections there are. Otherwise connecting would take quadratic time.
   const std::map<std::string, Host>& prune(base::Instant now) {
     if (now < next_walk_) return hosts_;
     next_walk_ = now;
@@ -49,7 +49,7 @@ class PlainHosts {
  private:
   static constexpr size_t kMaxHosts = 64;
   static constexpr base::Duration kPausePerConnection{10'000};  // ns
-  // A nightly job shows as well.
+  // Longer than a day, so that hosts with a nightly job are listed too.
   static constexpr auto kKeptFor = base::Duration::from_ms(int64_t{25} * 3600 * 1000);
 
   std::map<std::string, Host> hosts_;

@@ -1,4 +1,4 @@
-// How a node is protected, as plain data for its status and its findings.
+// A node's TLS and access control state, as plain data for its status and its findings.
 #pragma once
 
 #include <cstdint>
@@ -14,13 +14,13 @@ namespace holdfast::daemon {
 struct TlsFacts {
   struct PlainHost {
     std::string host;
-    size_t connections = 0;  // that are open now
-    base::Duration age;      // since the last one was open
+    size_t connections = 0;  // currently open
+    base::Duration age;      // since the host last had an open connection
   };
   rpc::TlsMode mode = rpc::TlsMode::kOff;
   bool listens_beyond_loopback = false;
   bool has_rules = false;
-  int64_t expires_ms = 0;  // wall time, of its certificate or its CA; 0: it has none
+  int64_t expires_ms = 0;  // wall time when the certificate or its CA expires; 0: no certificate
   bool files_are_faulty = false;
   std::vector<PlainHost> plain_hosts;                  // only while TLS is optional
   std::vector<std::pair<int64_t, int64_t>> lifetimes;  // see rpc::TlsContext

@@ -21,7 +21,7 @@ namespace {
 
 constexpr auto kNamesAreFreshFor = base::Duration::from_ms(10'000);
 constexpr auto kWaitForNames = 1000 * kj::MILLISECONDS;
-constexpr size_t kMaxNameLookups = 32;  // threads at a time
+constexpr size_t kMaxNameLookups = 32;  // concurrent lookup threads
 constexpr size_t kMaxKnownUsers = 4096;
 constexpr size_t kMaxUnixNameBytes = 64;
 constexpr size_t kMaxUserEntryBytes = 16 * 1024 * 1024;  // a group's entry lists all its members
@@ -37,7 +37,7 @@ bool is_usable_name(const std::string& name) {
          std::ranges::none_of(name, is_control);
 }
 
-// The number stands for an id without a usable name. nullopt: the database didn't answer.
+// Returns the ID's name, or its number if it has no usable name. nullopt: the lookup failed.
 template <class Entry, class Get>
 std::optional<std::string> name_of_id(unsigned id, Get get, char* Entry::*name) {
   for (std::vector<char> room(4096); room.size() <= kMaxUserEntryBytes;
@@ -68,7 +68,7 @@ std::optional<base::Principal> named_principal(uid_t user, const std::vector<gid
 
 struct UnixNames::WayBack {
   std::mutex mutex;
-  bool is_open = true;  // the UnixNames is still there
+  bool is_open = true;  // false once the UnixNames has been destroyed
 };
 
 UnixNames::UnixNames(rpc::UvEventPort& port)
@@ -82,16 +82,16 @@ UnixNames::~UnixNames() {
   way_back_->is_open = false;
 }
 
-// nullopt: the process is nobody in particular.
+// Returns nullopt if the process can't be identified, and so is unauthenticated.
 std::optional<UnixNames::Ids> UnixNames::ids_of(int socket) const {
   ucred who{};
   socklen_t length = sizeof who;
   if (getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &length) != 0) return std::nullopt;
-  // A2: all users of other namespaces have this number, also if the daemon itself runs under it.
+  // A2: all unmapped users share the overflow uid. It proves nothing, even if it is the daemon's.
   if (who.uid == overflow_user_) return std::nullopt;
   Ids ids{who.uid, {}};
   length = 0;
-  getsockopt(socket, SOL_SOCKET, SO_PEERGROUPS, nullptr, &length);  // says how many there are
+  getsockopt(socket, SOL_SOCKET, SO_PEERGROUPS, nullptr, &length);  // only queries the size
   ids.groups.resize(length / sizeof(gid_t));
   if (getsockopt(socket, SOL_SOCKET, SO_PEERGROUPS, ids.groups.data(), &length) != 0) {
     ids.groups.clear();
@@ -110,7 +110,7 @@ kj::Promise<rpc::Proof> UnixNames::prove(int socket) {
   }
   Known& known = known_[*ids];
   if (!known.principal || rpc::boottime_now() - known.at > kNamesAreFreshFor) look_up(*ids);
-  // The last answer serves while the next one is on its way.
+  // Use the cached result while it is being refreshed.
   if (known.principal || !known.is_asked) return proof_of(*ids);
   std::erase_if(known.waiting, [](auto& caller) { return !caller->isWaiting(); });
   auto answer = kj::newPromiseAndFulfiller<void>();
@@ -133,7 +133,7 @@ void UnixNames::look_up(const Ids& ids) {
   try {
     std::thread(work).detach();
   } catch (const std::system_error&) {
-    return;  // as if the database hadn't answered
+    return;  // treated like a failed lookup
   }
   known.is_asked = true;
   ++lookups_;

@@ -1,7 +1,7 @@
-// The name and groups of the process at the other end of a unix socket (A2).
+// Determines the user and group names of the process at the other end of a unix socket (A2).
 //
-// The kernel says its numbers. Their names are looked up on a thread, since the user database may
-// be a slow LDAP server, and are remembered.
+// The kernel provides numeric IDs. Their names are cached, and are looked up on a separate thread
+// because the user database may be a slow LDAP server.
 #pragma once
 
 #include <kj/async.h>
@@ -34,7 +34,7 @@ class UnixNames {
     auto operator<=>(const Ids&) const = default;
   };
   struct Known {
-    std::optional<base::Principal> principal;  // as last looked up
+    std::optional<base::Principal> principal;  // the result of the last successful lookup
     base::Instant at;
     bool is_asked = false;
     std::vector<kj::Own<kj::PromiseFulfiller<void>>> waiting;
@@ -47,12 +47,12 @@ class UnixNames {
   rpc::Proof proof_of(const Ids& ids) const;
 
   rpc::UvEventPort& port_;
-  // What the kernel shows for an id that has no number in this user namespace.
+  // The IDs that the kernel reports for users and groups that are unmapped in this user namespace.
   const uid_t overflow_user_;
   const gid_t overflow_group_;
   const std::shared_ptr<WayBack> way_back_;  // shared with the threads
   std::map<Ids, Known> known_;
-  size_t lookups_ = 0;  // under way
+  size_t lookups_ = 0;  // in progress
 };
 
 }  // namespace holdfast::daemon
