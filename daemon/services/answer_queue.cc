@@ -14,8 +14,8 @@ std::shared_ptr<AnswerQueue::Lane> AnswerQueue::urgent_lane(
 
 bool AnswerQueue::has_room(Lane& lane) const {
   if (std::exchange(lane.turn, turn_) != turn_) lane.built_bytes = 0;
-  // A congestion ends at half the watermark. Let it end, for the connection may have paused
-  // reading.
+  // A congested connection may have stopped reading, and resumes only at half the watermark. So add
+  // nothing until its queue has drained that far.
   const size_t queued = lane.connection->queued_bytes();
   return spent_ < kAnswerBudget && lane.connection->open() &&
          queued <= rpc::kWriteWatermarkBytes / 2 &&
@@ -43,7 +43,7 @@ AnswerQueue::Ticket AnswerQueue::add(const std::shared_ptr<Lane>& lane, Build bu
 bool AnswerQueue::run(uint64_t turn) {
   if (std::exchange(turn_, turn) != turn) spent_ = {};
   const bool has_built = serve(urgent_, kUrgentBudget);
-  // However long those took, the other lanes don't starve.
+  // Charge urgent work at most kUrgentBudget, so that the other lanes don't starve.
   if (has_built) spent_ = std::min(spent_, kUrgentBudget);
   return serve(lanes_, kAnswerBudget) || has_built;
 }

@@ -1,9 +1,9 @@
-// Answers to reads, which may have a megabyte each, are built in turns.
+// Spreads the building of read responses, up to a megabyte each, over the turns of the event loop.
 //
-// Between two looks at the sockets they get kAnswerBudget of the loop's time, so heartbeats and
-// renewals never wait for long. Connections take turns, and nothing is built for one that hasn't
-// taken its earlier answers, or for a call that was dropped. A read is no less true for being late.
-// But a renewal over HTTP ends with a read, so urgent lanes get the first half of each turn.
+// Responses get kAnswerBudget of each turn, so heartbeats and renewals never wait long. Connections
+// are served round-robin. Nothing is built for a cancelled call, or for a client that hasn't read
+// its earlier responses. Delaying a read is safe, but an HTTP renewal ends with a read, so urgent
+// lanes get the first half of the budget.
 #pragma once
 
 #include <cstdint>
@@ -21,27 +21,27 @@ constexpr auto kUrgentBudget = base::Duration::from_ms(1);
 
 class AnswerQueue {
  public:
-  // Builds an answer, and says how many bytes it has.
+  // Builds a response, and returns its size in bytes.
   using Build = std::function<size_t()>;
-  // The place of an answer in the queue. Dropping it gives the place up.
+  // Keeps a response in the queue. Dropping the ticket cancels the response.
   using Ticket = std::shared_ptr<Build>;
 
-  // The answers of one connection.
+  // The queued responses of one connection.
   struct Lane {
     std::shared_ptr<rpc::ConnectionHandle> connection;
     std::list<std::weak_ptr<Build>> waiting;
-    uint64_t turn = 0;  // in which these bytes were built, which the connection hasn't got yet
+    uint64_t turn = 0;  // the turn to which built_bytes applies
     size_t built_bytes = 0;
     bool is_urgent = false;
   };
   static std::shared_ptr<Lane> urgent_lane(std::shared_ptr<rpc::ConnectionHandle> connection);
 
-  // Builds it at once if there is room, and then gives no ticket.
+  // If nothing is queued and the limits allow, builds the response at once and returns no ticket.
   [[nodiscard]] Ticket add(const std::shared_ptr<Lane>& lane, Build build);
-  // `turn` counts the looks at the sockets. Without calls of this there are no turns, and no
-  // limits. True: something was built.
+  // Builds queued responses, and returns true if it built any. `turn` counts the event loop's
+  // polls. Until the first call, add() builds every response immediately.
   bool run(uint64_t turn);
-  // Answers wait for nothing but the next turn.
+  // True if responses are still queued after some were built in this turn.
   bool is_behind() const {
     return !(lanes_.empty() && urgent_.empty()) && spent_ > base::Duration{};
   }
@@ -53,7 +53,7 @@ class AnswerQueue {
   bool has_room(Lane& lane) const;
   void build(Lane& lane, const Build& answer);
 
-  Lanes lanes_, urgent_;  // those with something waiting, the next one first
+  Lanes lanes_, urgent_;  // lanes with queued responses, in round-robin order
   uint64_t turn_ = 0;
   base::Duration spent_;
 };

@@ -36,7 +36,7 @@ void AuditTrail::look(const locks::LockTable& table) {
     const std::optional<AuditEvent> kind = audit_event_of(event);
     if (!kind) return true;
     AuditFields fields{.name = event.name, .detail = event.note};
-    // The other events have the holder as their owner, and name the caller in their note.
+    // In other events the owner is the holder, and the note names the caller.
     if ((event.type == base::EventType::kPolicy || event.type == base::EventType::kMember) &&
         event.owner != nullptr) {
       fields.who = event.owner->proven.name;

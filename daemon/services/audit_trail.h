@@ -1,6 +1,6 @@
-// Writes the administrators' acts among the applied events to the log (gate/audit.h).
+// Writes administrative actions to the audit log (gate/audit.h) as their events are applied.
 //
-// Every node does so, and not at the answer to a call: a caller could hang up before that.
+// Every node logs them. Logging on the response would miss a caller that disconnects first.
 #pragma once
 
 #include "lockcore/locks/lock_table.h"
@@ -9,7 +9,7 @@ namespace holdfast::daemon {
 
 class AuditTrail {
  public:
-  // Call it in every turn. A node that catches up by a snapshot never sees the events in it.
+  // Call this in every turn. Events that the node skips by loading a snapshot are not logged.
   void look(const locks::LockTable& table);
 
  private:

@@ -1,5 +1,5 @@
-// When a backup was last read from this node to its end: the time of an empty file in the data
-// directory, so that a restart doesn't forget it. Nothing but a metric goes by it.
+// Records when a backup was last read completely from this node, as the modification time of an
+// empty file in the data directory, so that it survives a restart. Only a metric depends on it.
 #pragma once
 
 #include <filesystem>

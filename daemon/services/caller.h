@@ -1,5 +1,5 @@
-// Who makes the calls on a capability: the other side of a connection, or a client for which
-// another node passes calls on (A3).
+// The identity behind the calls on a capability: the other end of a connection, or a client whose
+// calls another node relays (A3).
 #pragma once
 
 #include <string>
@@ -17,18 +17,18 @@ class Caller {
   explicit Caller(rpc::Proof proof = {}, bool is_passed_on = false)
       : proof_(std::move(proof)), is_passed_on_(is_passed_on) {}
 
-  // As of now: a certificate may run out while its connection lasts, and the rules may change.
+  // Computed on each use: a certificate may expire on an open connection, and the rules may change.
   base::Principal principal(const locks::RuleTable& rules) const {
     base::Principal principal = proof_.principal;
     principal.expired = is_expired();
-    // A4: a rule for one form of a certificate is a rule for all its forms.
+    // A4: a certificate can have several fingerprints. Use the one that an access rule names.
     for (std::string& form : principal.groups) {
       if (!base::is_certificate(form) || rules.names(principal.certificate)) continue;
       if (rules.names(form)) std::swap(form, principal.certificate);
     }
     return principal;
   }
-  // A11: a node's certificate works beyond its end.
+  // A11: a node's certificate is never treated as expired.
   bool is_expired() const {
     return proof_.expires_ms != 0 && !is_node() &&
            static_cast<int64_t>(wall_clock_ms()) > proof_.expires_ms;
@@ -42,8 +42,8 @@ class Caller {
   const bool is_passed_on_;
 };
 
-// The state machine knows only that a caller has expired. If its CA has, a new certificate from
-// that CA would not help.
+// The state machine knows only that a caller's credentials have expired. If the CA is the cause,
+// reword the error, because a new certificate from that CA would not help.
 inline void blame_expired_ca(base::Error& error) {
   if (error.code != base::ErrorCode::kUnauthenticated) return;
   error.message =

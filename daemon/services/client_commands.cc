@@ -30,17 +30,17 @@ namespace {
 
 namespace codec = locks::codec;
 
-// Capabilities that one connection may keep: attach(), or an open that is refused, costs the caller
-// nothing. Leases beyond that come without one, and are renewed and closed by their ids.
+// Limits on a connection's capabilities, since attach() or a rejected open costs the caller
+// nothing. Leases above the limit get no capability, and are renewed and closed by ID.
 constexpr size_t kMaxClientsPerConnection = 4096;
 constexpr size_t kMaxLeasesPerConnection = 100'000;
 
-// What a capability stands for. Calls may be pipelined behind the call that makes it; if that one
-// failed, its error is the answer to all of them.
+// The client and lease that a capability refers to. Calls may be pipelined on the call that creates
+// the capability. If that call failed, they all return its error, `refusal`.
 struct Scope {
   std::shared_ptr<ClientConnection> connection;
   base::ClientId client;
-  base::LeaseId lease;  // of a Lease capability
+  base::LeaseId lease;  // set only for a Lease capability
   locks::Refusal refusal;
 };
 
@@ -53,7 +53,7 @@ locks::Refusal refusal_in(const locks::Answer& answer) {
   return error == nullptr ? std::nullopt : std::optional(*error);
 }
 
-// A pipelined call can't know the ids of its client and lease yet, and leaves them out.
+// Fills in the client and lease IDs, which a pipelined call omits because it can't know them yet.
 locks::Refusal fill_in_ids(const Scope& scope, locks::Command& command) {
   if (!command.op.client) command.op.client = scope.client;
   if (command.op.client != scope.client) {
@@ -74,12 +74,12 @@ locks::Refusal fill_in_ids(const Scope& scope, locks::Command& command) {
   return scope.lease ? std::visit(fill_in_lease, command.body) : std::nullopt;
 }
 
-// A5: peers are trusted with the whole state, so the rules are worth nothing if a stranger can
-// pass as one.
+// A5: peers are trusted with the whole state, so access rules are useless if an unauthenticated
+// client can impersonate a peer.
 locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
   const std::vector<base::NodeId> open = access.members_without_required_tls();
   if (open.empty() || access.node().replica().config().members.size() == 1) return std::nullopt;
-  // A leader that is about to be active would keep the command, and propose it unchecked.
+  // A leader that is not yet active would queue the command, and later propose it unchecked.
   if (!access.node().active()) return access.node().not_leader();
   if (access.rules_enabled()) return std::nullopt;
   std::vector<uint64_t> ids;
@@ -92,8 +92,8 @@ locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
       {}};
 }
 
-// read() gives the command. Then filled(answer, results) may add a capability to the results.
-// `queued` is as in wait_for_node().
+// Proposes the command that read() returns. filled(answer, results) may then add a capability to
+// the results. See wait_for_node() for `queued`.
 template <class Context, class ReadIt, class Filled>
 kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capnp::MessageSize size,
                           Filled filled, std::function<void()> queued = nullptr) {
@@ -124,7 +124,7 @@ kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capn
       std::move(done), std::move(queued));
 }
 
-// For a method that has the parameter `op`. read_body(parameters) gives the rest.
+// Returns a read() for propose() that combines the call's `op` with read_body(parameters).
 template <class Context, class ReadBody>
 auto with_op(Context context, ReadBody read_body) {
   return [context, read_body]() mutable {
@@ -187,7 +187,7 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
   ~ClientRecordServer() { --scope_.connection->clients; }
   KJ_DISALLOW_COPY(ClientRecordServer);
 
-  // Takes every command. A new command needs nothing in this file.
+  // Accepts any kind of command, so adding a command needs no change to this file.
   kj::Promise<void> command(CommandContext context) override {
     const auto read = [&context] {
       auto command = codec::read_command(context.getParams().getCommand(), codec::From::kClient);
@@ -213,7 +213,7 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
         std::move(queued));
   }
 
-  // The methods of the first release, which took one kind of command each.
+  // The methods of the first release, each of which accepts one kind of command.
   kj::Promise<void> openLease(OpenLeaseContext context) override {
     const auto read = with_op(context, [](auto asked) { return codec::read(asked.getOpen()); });
     return propose(scope_, context, read, kAnswerWithCapability,
@@ -309,7 +309,7 @@ void fill_renewal(NodeAccess& access, const node::RenewReply& reply,
 locks::Refusal complete(const ClientConnection& connection, locks::Command& command) {
   NodeAccess& access = connection.access;
   command.by = principal_of(connection);
-  // Drawn here and not in the core: it travels in the command, so that every node knows the same.
+  // The secret is generated here and carried in the command, so that all nodes store the same one.
   auto* open = std::get_if<locks::OpenLease>(&command.body);
   if (open != nullptr && open->secret.empty()) open->secret = random_bytes(base::kSecretBytes);
   const auto* rules = std::get_if<locks::EnableRules>(&command.body);

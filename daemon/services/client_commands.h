@@ -1,5 +1,5 @@
-// The one way of every command from an RPC method to the node, and of its answer back. Renewals
-// take a way of their own, since they write nothing.
+// The single path that every command takes from an RPC method to the node, and its response back.
+// Renewals take a separate path, since they write nothing.
 #pragma once
 
 #include <kj/async.h>
@@ -16,7 +16,7 @@
 
 namespace holdfast::daemon {
 
-// A connection, as long as any of its capabilities or calls lives.
+// The state of a client connection, which lives as long as any of its capabilities or calls.
 struct ClientConnection {
   ClientConnection(NodeAccess& to, std::shared_ptr<const Caller> from);
   ~ClientConnection();
@@ -27,22 +27,22 @@ struct ClientConnection {
   const std::shared_ptr<const bool> access_alive;
   const std::shared_ptr<const Caller> caller;
   const uint64_t via;
-  size_t clients = 0;  // capabilities that it keeps
+  size_t clients = 0;  // live ClientRecord capabilities
   size_t leases = 0;
   size_t statuses = 0;  // calls that wait in the StatusQueue
   bool has_renewed = false;
 };
 
-// Adds to a command what only the daemon knows, or refuses it.
+// Adds what only the daemon knows, such as the caller's identity, or rejects the command.
 locks::Refusal complete(const ClientConnection& connection, locks::Command& command);
 
 std::optional<node::Ticket> ticket_for(const ClientConnection& connection, uint64_t ttl_ms);
 
-// What is left to do about a complete command when the node has answered it.
+// The work that remains after the node has responded to a command that passed complete().
 class CommandEnd {
  public:
   CommandEnd(const ClientConnection& connection, const locks::Command& command);
-  // Gives an error that the client is told instead of the answer.
+  // Returns the error, if any, that the client should get in place of `answer`.
   locks::Refusal settle(NodeAccess& access, const locks::Answer& answer) const;
 
  private:
@@ -50,7 +50,7 @@ class CommandEnd {
   bool ends_with_ca_;
 };
 
-// The two ends of a renewal, whether it was called or told.
+// Decode a renewal and encode its response, for both RPC calls and one-way messages.
 std::variant<node::RenewRequest, base::Error> read_renewal(ClientConnection& connection,
                                                            wire::Cell::RenewParams::Reader asked);
 void fill_renewal(NodeAccess& access, const node::RenewReply& reply,
@@ -60,7 +60,7 @@ using RegisterContext = capnp::CallContext<wire::Cell::RegisterParams, wire::Cel
 using AttachContext = capnp::CallContext<wire::Cell::AttachParams, wire::Cell::AttachResults>;
 using RenewContext = capnp::CallContext<wire::Cell::RenewParams, wire::Cell::RenewResults>;
 
-// The first two give the capability that takes all other commands.
+// Register and attach return the ClientRecord capability, which accepts all other commands.
 kj::Promise<void> answer_register(const std::shared_ptr<ClientConnection>& connection,
                                   RegisterContext context);
 kj::Promise<void> answer_attach(const std::shared_ptr<ClientConnection>& connection,

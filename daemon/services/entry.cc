@@ -16,12 +16,13 @@ void check_entry(NodeAccess& access, const Caller& caller) {
     kj::throwFatalException(rpc::refused_entry(base::ErrorCode::kUnauthenticated, proof.refusal));
   }
   if (proof.principal.local_admin) return;  // A2
-  // The rules know this user by name: under a number it would escape a ban.
+  // Access rules refer to users by name, so a user known only by uid could evade a ban.
   if (proof.is_unnamed && access.rules_enabled()) {
     kj::throwFatalException(KJ_EXCEPTION(
         OVERLOADED, "the user database on the node's machine isn't responding: try again later"));
   }
-  // A node enters to pass calls on, and to join. A ban of its name meets each call of its own.
+  // Nodes connect here to relay calls and to join, so only a certificate ban keeps them out. A ban
+  // of their name is still checked on each call that they make for themselves.
   const bool is_banned =
       caller.is_node() && !caller.is_passed_on()
           ? access.is_banned_node(proof.principal)

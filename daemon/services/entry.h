@@ -1,4 +1,4 @@
-// Who may enter at all, and what a caller is told about itself.
+// Decides whether a caller may use this node at all, and reports a caller's identity to it.
 #pragma once
 
 #include "daemon/services/caller.h"
@@ -7,7 +7,7 @@
 
 namespace holdfast::daemon {
 
-// Throws the refusal, in words, if this caller gets no capability from this node.
+// Throws an exception with a readable reason if this node must give the caller no capability.
 void check_entry(NodeAccess& access, const Caller& caller);
 
 rpc::TlsMode tls_mode_of(const NodeAccess& access);

@@ -1,4 +1,4 @@
-// What a node knows about itself and its peers at one moment, as plain data. findings.h judges it.
+// What a node knows about itself and its peers at one moment, as plain data for findings.h.
 #pragma once
 
 #include <cstdint>
@@ -18,44 +18,44 @@ class NodeAccess;
 
 struct DiskFacts {
   store::SpaceReserve::Space space;
-  bool is_stalled = false;       // a write to log.db has outlasted the replica's patience
-  base::Duration writing_for;    // of the oldest write to log.db that is under way
-  base::Duration recording_for;  // the same for state.db
-  base::Duration usual_write;    // of the last writes to log.db
-  base::Duration probing_for;    // of a test write that is under way; only an idle node makes one
+  bool is_stalled = false;       // a write to log.db has exceeded the stall timeout
+  base::Duration writing_for;    // age of the oldest pending write to log.db
+  base::Duration recording_for;  // age of the oldest pending write to state.db
+  base::Duration usual_write;    // median duration of the last writes to log.db
+  base::Duration probing_for;    // age of the pending test write, which only an idle node makes
   std::string probe_error;       // why the last test write failed
-  std::string damage;            // what the last check found
+  std::string damage;            // corruption found by the last integrity check
   bool state_is_damaged = false;
-  uint64_t damaged = 0;  // rows and databases, since the process started
+  uint64_t damaged = 0;  // corrupt rows and databases found since the process started
 };
-// A cell that needed the vote of such a disk would take many seconds for a lock.
+// If a cell needed the vote of a disk this slow, granting a lock would take many seconds.
 constexpr auto kTooSlowWrite = base::Duration::from_ms(1'000);
 
 struct LinkFacts {
   base::Member member;
   paxos::Replica::PeerView view;
   base::Duration silent_for = {};
-  std::string why_away = {};  // empty: there is a connection, though it may be silent
-  std::string moved_to = {};  // where it answers, if the cell knows it at another address
-  // On the leader: the age of the oldest chosen slot that the member has not applied, or not
-  // stored.
+  std::string why_away = {};  // why there is no link; empty: there is one, maybe unresponsive
+  std::string moved_to = {};  // the member's actual address, if not the configured one
+  // Set only on the leader: the age of the oldest chosen slot that the member has not applied, and
+  // of the oldest that it has not stored.
   base::Duration behind_for = {};
   base::Duration unstored_for = {};
-  size_t outages = 0;  // of the link with one process, each within kOutageWindow of the last
-  base::Duration up_for = {};  // since the last of them
+  size_t outages = 0;          // link failures since the peer started, at most kOutageWindow apart
+  base::Duration up_for = {};  // since the last outage
 };
 constexpr auto kOutageWindow = base::Duration::from_ms(60'000);
 
-// Of the last minutes (kStartWindow), this process included.
+// The daemon's starts within the last kStartWindow, including that of this process.
 struct StartFacts {
   size_t starts = 0;
-  size_t crashes = 0;  // ends without a clean stop, since the last clean one
+  size_t crashes = 0;  // unclean exits since the last clean shutdown
 };
 constexpr auto kStartWindow = base::Duration::from_ms(600'000);
 
 struct Facts {
   base::NodeId self;
-  std::string address;  // that it advertises
+  std::string address;  // the advertised address
   base::Config config;
   base::FeatureLevel level;  // of this build
   base::Duration election;
@@ -63,24 +63,24 @@ struct Facts {
 
   bool is_founded = false;
   std::string waiting_for;
-  // It was started with --join, and has not yet applied the log up to its own addition. Until then
-  // it doesn't know whether the cell has access rules.
+  // The node was started with --join, and has not yet applied the log up to its own addition. Until
+  // then it doesn't know whether the cell has access rules.
   bool is_joining = false;
-  bool is_id_in_use = false;  // while it joins: the cell already has a member with its ID
-  bool has_leader = false;    // it follows one, or is the active leader
-  base::Ballot leads_in;      // none: it isn't the active leader
+  bool is_id_in_use = false;  // while this node joins: the cell already has a member with its ID
+  bool has_leader = false;    // this node follows a leader, or is the active leader
+  base::Ballot leads_in;      // unset unless this node is the active leader
   base::NodeId awaited_dialler;
-  base::Duration uncommitted_for;  // on the leader: since it has proposals and none is chosen
+  base::Duration uncommitted_for;  // on the leader: how long its proposals have made no progress
   base::Slot applied;
-  base::Slot chosen;          // as far as any node has said; at least `applied`
-  base::Duration behind_for;  // since this node knows of a chosen slot that it hasn't applied
+  base::Slot chosen;          // the highest that any node has reported; at least `applied`
+  base::Duration behind_for;  // how long this node has known of an unapplied chosen slot
   std::optional<paxos::Replica::SnapshotProgress> snapshot;
   std::optional<base::Slot> mends_through;
-  std::vector<LinkFacts> links;  // with each other member
-  base::CellId other_cell;       // of a node that was met a moment ago; 0: none
+  std::vector<LinkFacts> links;  // one for each other member
+  base::CellId other_cell;       // another cell that this node recently had contact with; 0: none
 
   locks::LockTable::Counts counts;
-  size_t full_at = 0;  // the limit of connections, if it is reached or was a moment ago; else 0
+  size_t full_at = 0;  // the connection limit, if it was reached recently; otherwise 0
   DiskFacts disk;
   paxos::Replica::ClockView clock;
   std::string timer_trouble;
@@ -88,9 +88,9 @@ struct Facts {
   StartFacts starts;
 };
 
-// The durations come from comparing with earlier calls. The daemon makes one at least each second.
+// Durations are derived from earlier calls, so the daemon calls this at least once a second.
 Facts gather_facts(NodeAccess& access);
-// Without what only an administrator may see.
+// Removes the facts that only an administrator may see.
 Facts public_facts(Facts facts);
 
 }  // namespace holdfast::daemon

@@ -8,7 +8,7 @@
 namespace holdfast::daemon {
 namespace {
 
-// Every start and every election leaves a node without a leader for a moment.
+// Every start and election briefly leaves a node without a leader, which isn't worth logging.
 constexpr auto kUsualElection = base::Duration::from_ms(3'000);
 
 LogLevel level_of(const Verdict& verdict) {
@@ -34,7 +34,7 @@ void FindingLog::update(const std::vector<Verdict>& found, base::Instant now) {
         {{"event", finding.code}, {"severity", finding.severity}, {"advice", finding.advice}});
   }
   for (const auto& [key, gone] : before) {
-    // A disk that was low may be nearly full now, which is no good news.
+    // Don't log a finding as resolved if it got worse, such as a low disk that is now nearly full.
     const bool is_replaced = std::ranges::any_of(found, [&gone = gone](const Verdict& verdict) {
       return gone.kind->ended != nullptr && verdict.kind->is_error &&
              verdict.kind->ended == gone.kind->ended;

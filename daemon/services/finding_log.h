@@ -1,4 +1,4 @@
-// Writes to the log when a finding begins, and when it ends.
+// Logs each finding when it appears, and again when it is resolved.
 #pragma once
 
 #include <map>
@@ -12,7 +12,7 @@ namespace holdfast::daemon {
 
 class FindingLog {
  public:
-  // `found` is all that the node has now.
+  // `found` is the complete list of the node's current findings.
   void update(const std::vector<Verdict>& found, base::Instant now);
 
  private:

@@ -13,14 +13,14 @@
 namespace holdfast::daemon {
 namespace {
 
-// A caller that hangs up never settles its ban.
+// A pending ban expires after this long, since settle() isn't called if the caller disconnects.
 constexpr auto kBanUnderWayAtMost = base::Duration::from_ms(30'000);
 
-// The words by which a ban can reach this node.
+// Returns the identifiers (fingerprints, name, groups) whose ban would disconnect `node`.
 std::vector<std::string> bannable_words(const NodeAccess& access, const base::Principal& node) {
   std::vector<std::string> words = node.groups;
   words.push_back(node.name);
-  // Older nodes also hang up for the ban of a name or a group.
+  // At feature levels through kRulesLevel, older nodes also disconnect for a name or group ban.
   if (access.node().replica().config().level > base::kRulesLevel) {
     std::erase_if(words, [](const std::string& word) { return !base::is_certificate(word); });
   }
@@ -54,9 +54,9 @@ locks::Refusal NodeBans::admit(const NodeAccess& access, const std::string& bann
   const auto& members = access.node().replica().config().members;
   const auto voters = static_cast<size_t>(std::ranges::count(members, true, &base::Member::voter));
   if (access.gate() == nullptr || voters == 1) return std::nullopt;
-  // A leader that is about to be active would keep the command, and propose it unchecked.
+  // A leader that is not yet active would queue the command, and later propose it unchecked.
   if (!access.node().active()) return access.node().not_leader();
-  // A6: apply() refuses this caller, and its command must have no effect on others meanwhile.
+  // A6: apply() will reject this caller, so its ban must not count as pending and block others.
   if (by.expired || !access.node().table().rights_of(by).is_admin()) return std::nullopt;
 
   const base::Instant now = rpc::boottime_now();

@@ -1,7 +1,7 @@
-// A4: keeps a ban from costing the cell its majority, since no leader would be left to lift it.
+// A4: rejects a ban that would cost the cell its majority, leaving no leader to lift the ban.
 //
-// The state machine can't judge this: only the daemons know the nodes' certificates. So the leader
-// judges before it proposes, and counts the bans that it has proposed and not yet applied.
+// The state machine can't check this, because only the daemons know the nodes' certificates. So the
+// leader checks before it proposes, and includes bans that it has proposed but not yet applied.
 #pragma once
 
 #include <map>
@@ -18,10 +18,10 @@ class NodeAccess;
 
 class NodeBans {
  public:
-  // Whom the command bans; "": it enables the rules. Nothing: it can cut no node off.
+  // Returns whom the command bans, "" if it enables access rules, or nullopt if it does neither.
   static std::optional<std::string> banned_by(const locks::Body& body);
 
-  // Unless it is refused, the ban counts as under way until settle().
+  // Checks a ban. If it is accepted, it counts as pending until settle().
   locks::Refusal admit(const NodeAccess& access, const std::string& banned,
                        const base::Principal& by);
   void settle(const std::string& banned) { under_way_.erase(banned); }
@@ -29,7 +29,7 @@ class NodeBans {
  private:
   bool is_cut_off(const NodeAccess& access, const base::Principal& node) const;
 
-  std::map<std::string, base::Instant> under_way_;  // as of banned_by(), and since when
+  std::map<std::string, base::Instant> under_way_;  // when each pending ban was admitted
 };
 
 }  // namespace holdfast::daemon

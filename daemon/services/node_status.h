@@ -1,4 +1,4 @@
-// This node's answer to Cell.status.
+// Builds this node's response to Cell.status.
 #pragma once
 
 #include "daemon/services/client_service.h"
@@ -7,7 +7,7 @@
 
 namespace holdfast::daemon {
 
-// Sizes, damage and hosts are only for an administrator.
+// Only an administrator is shown sizes, corruption details and client hosts.
 void fill_status(NodeAccess& access, const Identity& identity, bool is_admin,
                  wire::NodeStatus::Builder to);
 

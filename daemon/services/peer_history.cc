@@ -8,7 +8,7 @@
 namespace holdfast::daemon {
 namespace {
 
-// The marks reach back eight minutes or more.
+// With these limits, the marks cover at least eight minutes.
 constexpr auto kBetweenMarks = base::Duration::from_ms(500);
 constexpr size_t kMaxMarks = 1000;
 
@@ -17,7 +17,7 @@ constexpr size_t kMaxMarks = 1000;
 void PeerHistory::on_linked(base::NodeId peer, uint64_t process_nonce, base::Instant now) {
   Peer& known = peers_.try_emplace(peer, Peer{now}).first->second;
   if (known.process_nonce != process_nonce) known = {now, process_nonce, known.has_joined};
-  // A new link has had no question to answer yet. That excuses the silence once.
+  // A new link has had no chance to respond yet, so restart the silence timer, but only once.
   if (known.linked_at <= known.alive_at) known.linked_at = now;
 }
 
@@ -51,7 +51,7 @@ void PeerHistory::complete_link(const Facts& facts, LinkFacts& link, base::Insta
   const paxos::Replica::PeerView& view = link.view;
   Peer& peer = peers_.try_emplace(link.member.id, Peer{now}).first->second;
   if (link.member.incarnation && !std::exchange(peer.has_joined, true)) peer.known_since = now;
-  if (!facts.is_founded) peer.known_since = now;  // founders ask each other nothing
+  if (!facts.is_founded) peer.known_since = now;  // no queries are sent during bootstrap
   if (!is_refused(view)) link.view.refusal.clear();
   const base::Instant watched_since = std::max(peer.known_since, awake_since);
   peer.alive_at = view.alive_at;
@@ -64,7 +64,7 @@ void PeerHistory::complete_link(const Facts& facts, LinkFacts& link, base::Insta
   link.outages = peer.outages;
   link.up_for = now - peer.down_at;
 
-  // Only the leader hears how far the others are.
+  // Only the leader knows the other nodes' progress.
   if (!facts.leads_in || !peer.has_joined) return;
   const base::Instant led_since = std::max(watched_since, leads_since_);
   link.behind_for = behind_for(view.applied, led_since, now);

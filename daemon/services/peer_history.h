@@ -1,6 +1,6 @@
-// The facts that take a memory: for how long a node has been silent or behind, and how often its
-// link has failed. They outlast a new connection, which proves nothing. They end with the peer's
-// process, so a rolling restart leaves no trace.
+// The facts that need history: how long a peer has been unresponsive or lagging, and how often its
+// link has failed. They survive a reconnect, which doesn't prove that the peer is healthy. They are
+// reset when the peer restarts, so a rolling restart leaves no trace.
 #pragma once
 
 #include <cstddef>
@@ -14,15 +14,15 @@ namespace holdfast::daemon {
 
 class PeerHistory {
  public:
-  // A member's hello was admitted.
+  // Called when a member's hello has been accepted.
   void on_linked(base::NodeId peer, uint64_t process_nonce, base::Instant now);
-  // One of the two nodes has refused the other.
+  // Called when this node has rejected the peer, or the peer has rejected this node.
   void on_refusal(base::NodeId peer, base::Instant now);
-  // The replica keeps a refusal for ever. It counts only until the peer answers again.
+  // The replica remembers a rejection forever. Here it counts only until the peer responds again.
   bool is_refused(const paxos::Replica::PeerView& peer) const;
 
-  // Remembers this moment, and fills in the durations. Before `awake_since` this node stood still,
-  // which is no fault of the others.
+  // Records the current state, and fills in the durations in `facts`. This node was paused before
+  // `awake_since`, so that time doesn't count against its peers.
   void complete(Facts& facts, base::Instant awake_since, base::Instant now);
 
  private:
@@ -30,7 +30,7 @@ class PeerHistory {
     base::Instant known_since;
     uint64_t process_nonce = 0;
     bool has_joined = false;
-    base::Instant linked_at = {};  // the first connection since its last answer
+    base::Instant linked_at = {};  // the first connection since the peer's last response
     base::Instant alive_at = {};
     base::Instant refused_at = {};
     base::Instant down_at = {};  // when the link was last seen down
@@ -44,11 +44,11 @@ class PeerHistory {
 
   void complete_link(const Facts& facts, LinkFacts& link, base::Instant awake_since,
                      base::Instant now);
-  // For how long a later slot has been chosen, counted from `since` at the earliest.
+  // How long a slot after `reached` has been chosen, counting from `since` at the earliest.
   base::Duration behind_for(base::Slot reached, base::Instant since, base::Instant now) const;
 
   std::map<base::NodeId, Peer> peers_;
-  std::deque<Mark> marks_;  // both fields ascend
+  std::deque<Mark> marks_;  // ascending in both fields
   base::Ballot leads_in_;
   base::Instant leads_since_;
 };

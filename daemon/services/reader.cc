@@ -7,7 +7,7 @@ namespace holdfast::daemon {
 using base::Right;
 
 std::function<bool(const base::RuleRow&)> Reader::rule_filter(const locks::RuleTable& rules) const {
-  std::set<std::string, std::less<>> above;  // prefixes that reach what the caller administers
+  std::set<std::string, std::less<>> above;  // parents of the prefixes that the caller administers
   rules.visit_from({}, [&](const base::RuleRow& rule) {
     const std::string_view own = rule.key.prefix;
     if (rule.right != Right::kAdmin || !locks::applies_to(rule, who_)) return true;
@@ -33,7 +33,7 @@ bool Reader::may_see(const base::EventRow& event) const {
   if (event.type == base::EventType::kMember) return false;
   if (event.type == base::EventType::kPolicy) {
     const std::string_view cause = event.cause;
-    // The name of a quota may be that of a person.
+    // A quota's name may be a user's identity.
     if (cause.starts_with("quota")) return false;
     if (cause.starts_with("rule") || cause == "refused")
       return rights_.may(Right::kAdmin, event.name);

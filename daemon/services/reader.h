@@ -1,5 +1,5 @@
-// The caller of a read or of an operator's call, before the rules as this node has applied them.
-// Commands are judged by the state machine instead (lockcore/locks/access.cc).
+// Checks reads and operator calls against the access rules that this node has applied. Commands are
+// checked by the state machine instead (lockcore/locks/access.cc).
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@
 
 namespace holdfast::daemon {
 
-// Make one at the moment of the answer: the rules may change while a call waits (A9).
+// Create a Reader only when building the response: the rules may change while a call waits (A9).
 class Reader {
  public:
   Reader(const locks::LockTable& table, const Caller& caller)
@@ -24,7 +24,7 @@ class Reader {
   const base::Principal& who() const { return who_; }
   const locks::Rights& rights() const { return rights_; }
 
-  // A list leaves out what the caller may not read. Only these callers get none at all.
+  // Rejects expired and banned callers. Others get lists that omit what they may not read.
   locks::Refusal refuse_list() const {
     locks::Refusal refusal = locks::first_of(locks::refuse_expired(who_), rights_.refuse_banned());
     if (refusal && ends_with_ca_) blame_expired_ca(*refusal);
@@ -37,11 +37,11 @@ class Reader {
     return locks::first_of(refuse_list(), rights_.refuse(base::Right::kAdmin, ""));
   }
 
-  // A rule is shown to those to whom it applies, and to the administrators of what it reaches.
+  // An access rule is visible to those it applies to, and to administrators of any name it covers.
   std::function<bool(const base::RuleRow&)> rule_filter(const locks::RuleTable& rules) const;
   bool may_see(const base::PolicyKey& policy) const;
   bool may_see(const base::EventRow& event) const;
-  // The note of a deadlock names all locks of the cycle.
+  // Clears a deadlock's note, which names all locks in the cycle, except for administrators.
   base::EventRow without_unreadable(base::EventRow event) const;
 
  private:
@@ -50,7 +50,7 @@ class Reader {
   const bool ends_with_ca_;
 };
 
-// Answers the call with a refusal, unless the caller administers the whole cell. True: it did.
+// Rejects the call unless the caller administers the whole cell. Returns true if it was rejected.
 template <class Context>
 bool refuse_unless_admin(NodeAccess& access, const Caller& caller, Context& context) {
   const locks::Refusal refusal = Reader(access.node().table(), caller).refuse_unless_admin();

@@ -19,7 +19,7 @@
 namespace holdfast::daemon {
 namespace {
 
-// A node dials only its cell's members, whatever a client asks for.
+// Finds the relay's target. A node connects only to its cell's members, whatever a client asks for.
 std::variant<base::Member, base::Error> member_asked_for(const NodeAccess& access,
                                                          const std::string& address) {
   const paxos::Replica& replica = access.node().replica();
@@ -89,7 +89,7 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   if (caller_->is_passed_on() || access_.gate() == nullptr) {
     return refuse({base::ErrorCode::kUnsupported, "a relayed call can't be relayed again", {}});
   }
-  // After a failover every client asks for the dead leader, again and again.
+  // Fail fast if the member is down: after a failover, all clients keep asking for the old leader.
   std::string why = access_.why_away(member.id);
   if (!why.empty()) return refuse({base::ErrorCode::kUnavailable, why, {}});
   auto dialled = access_.gate()->dial_member(member.id);
@@ -114,11 +114,11 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
       });
 }
 
-// A place for one more connection to that member. At a limit it is the place of another connection
-// of this client, which closes. Null: there is none.
+// Reserves capacity for another connection to `member`. At a limit, it closes one of this client's
+// other connections and reuses its reservation. Returns null if neither is possible.
 std::shared_ptr<void> Relay::find_place(base::NodeId member) {
   ways_.remove_if([](const Way& way) { return way.place == nullptr; });
-  // The client waits on its oldest connection, and has given the newer ones up.
+  // Replace the newest: the client waits on its oldest connection, and has abandoned the rest.
   auto replaced = std::ranges::find(ways_, member, &Way::member);
   const auto count = static_cast<size_t>(std::ranges::count(ways_, member, &Way::member));
   if (count < rpc::kMaxRelayedPerMember) {
@@ -165,8 +165,8 @@ kj::Promise<void> Relay::open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>
 }
 
 // G11: every retry of an HTTP client uses the same connection, so TCP must close one that a
-// firewall has dropped. But if the whole member is distant or paused, a reconnect would only cost
-// time. So the timeout never expires before the member has responded to a later query of this node.
+// firewall has dropped. But if the member is distant or paused, reconnecting would only cost time.
+// So the TCP timeout is kept longer than the age of the last query that the member responded to.
 kj::Promise<void> Relay::limit_silence(Way& way) {
   constexpr int kUpdateEveryMs = 500;
   constexpr int kJitterMs = 1'000;
@@ -197,8 +197,8 @@ kj::Promise<void> Relay::enter(Way& way, Context context) {
         return kj::Promise<void>(kj::READY_NOW);
       },
       [context, node, is_believed](kj::Exception&& error) mutable -> kj::Promise<void> {
-        // An older node knows neither TLS nor names. Behind TLS, `enter` would give the client
-        // this node's own name.
+        // Fall back to `enter` for an older node, which supports neither TLS nor identities. Over
+        // TLS that is unsafe, because it would give the client this node's own identity.
         if (error.getType() != kj::Exception::Type::UNIMPLEMENTED || is_believed) {
           return kj::mv(error);
         }
@@ -212,12 +212,12 @@ kj::Promise<void> Relay::enter(Way& way, Context context) {
 
 std::shared_ptr<const Caller> passed_on_caller(const NodeAccess& access, const Caller& sender,
                                                wire::Caller::Reader claimed) {
-  // A3: only a proven node speaks for another name.
+  // A3: only an authenticated node may act on behalf of another identity.
   if (!sender.is_node()) {
     return std::make_shared<Caller>(rpc::Proof{.channel = sender.proof().channel}, true);
   }
   rpc::Proof proof = rpc::read_caller(claimed);
-  // A node that takes plain clients is no way around one that doesn't.
+  // Apply this node's TLS mode, so that a plaintext client can't bypass it through another node.
   if (Gate* gate = access.gate()) {
     proof.refusal = gate->refuse_channel(proof.channel);
     proof.has_node_name = gate->is_node_name(proof.principal.name);

@@ -1,8 +1,9 @@
-// Passes one client's calls on to other members, under the client's name (A3).
+// Relays one client's calls to other members, with the client's identity (A3).
 //
-// The relay dials the member and gets capabilities for the caller, and Cap'n Proto forwards the
-// calls on them. Each client has connections of its own, which end with the client's: so the member
-// applies its limits to each client, and notices when one is gone (drop_on_disconnect).
+// The relay connects to the member and obtains capabilities for the client, and Cap'n Proto
+// forwards the calls. Each client has its own relay connections, which close when it disconnects.
+// The member can thus apply its limits per client, and notice when one is gone
+// (drop_on_disconnect).
 //
 // A client whose responses are late asks for a new connection, and keeps waiting on the old one
 // (G11). So a connection stays open until the client has dropped all of its capabilities.
@@ -29,8 +30,8 @@ class Relay {
   Relay(NodeAccess& access, std::shared_ptr<const Caller> caller,
         std::shared_ptr<rpc::ConnectionHandle> connection);
 
-  // Answers Cell.leader(). `give_own` fills in this node's capabilities, if it is the one asked
-  // for.
+  // Handles Cell.leader(). If the requested member is this node, calls `give_own` to fill in the
+  // results.
   kj::Promise<void> answer(Context context, const std::function<void(Results)>& give_own);
 
  private:
@@ -41,7 +42,7 @@ class Relay {
 
     base::NodeId member;
     std::shared_ptr<void> place;  // counts against max-connections; null: closed
-    kj::Own<rpc::Client> client;  // null: it is being dialled, or closed
+    kj::Own<rpc::Client> client;  // null while connecting, and once closed
     kj::Canceler opening;
     kj::Promise<void> closes_when_dropped = nullptr;
     kj::Promise<void> closes_when_broken = nullptr;
@@ -60,7 +61,7 @@ class Relay {
   std::list<Way> ways_;  // the newest first
 };
 
-// As whom the calls count that the connection of `sender` passes on for `claimed`.
+// Returns the identity to use for calls that `sender` relays on behalf of `claimed`.
 std::shared_ptr<const Caller> passed_on_caller(const NodeAccess& access, const Caller& sender,
                                                wire::Caller::Reader claimed);
 

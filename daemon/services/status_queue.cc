@@ -8,7 +8,7 @@
 
 namespace holdfast::daemon {
 
-// Lives in the promise, which may outlive the queue.
+// One call's entry in the queue. It is owned by the call's promise, which may outlive the queue.
 class StatusQueue::Place {
  public:
   Place(kj::PromiseFulfiller<void>& fulfiller, StatusQueue& queue, const Question& question)
@@ -36,7 +36,7 @@ class StatusQueue::Place {
   }
 
  private:
-  // Limited, so that urgent calls can't starve the others.
+  // The priority of an urgent call is limited, so that urgent calls can't starve the others.
   static constexpr auto kHeadStart = base::Duration::from_ms(1000);
 
   void enter(Places& places, base::Instant key) {

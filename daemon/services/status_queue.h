@@ -1,8 +1,8 @@
-// Status calls that wait: for news of the leader, and then for their turn.
+// Pending status calls. Each may wait for a new leader ("news"), and then waits for its turn.
 //
-// After a failover every client asks every node, and the news is due for all of them at once. So a
-// turn answers only a few, and the node reads its peers and the renewals in between. The queue is
-// not that of the reads: a client takes a late status for a dead node.
+// After a failover, every client's call to every node becomes ready at once. So each turn responds
+// to only a few, and the node handles peer messages and renewals in between. Status calls don't
+// share the queue of reads, because a client treats a node whose status is late as dead.
 #pragma once
 
 #include <kj/async.h>
@@ -18,19 +18,19 @@ class StatusQueue {
  public:
   struct Question {
     base::Instant now;
-    base::Duration wait;  // for news, at most
+    base::Duration wait;  // the longest time to wait for news
     uint64_t seen_news = 0;
-    bool is_urgent = false;  // it passes the others that are due
+    bool is_urgent = false;  // goes ahead of other calls that are ready
   };
 
   StatusQueue() = default;
   ~StatusQueue();
   KJ_DISALLOW_COPY(StatusQueue);
 
-  // Resolves when the call is to be answered. Dropping the promise gives its place up.
+  // Resolves when it is the call's turn. Dropping the promise removes the call from the queue.
   kj::Promise<void> add(const Question& question);
-  // `turn` counts the looks at the sockets, and `news` is node::leader_news(). Without calls of
-  // this nothing waits. True: a promise was resolved.
+  // Resolves calls that are ready, and returns true if there were any. `turn` counts the event
+  // loop's polls, and `news` is node::leader_news(). Until the first run(), add() resolves at once.
   bool run(uint64_t turn, uint64_t news, base::Instant now);
   base::Instant next_due() const;
 
@@ -38,8 +38,8 @@ class StatusQueue {
   class Place;
   using Places = std::multimap<base::Instant, Place*>;
 
-  Places waiting_;  // by the end of the wait
-  Places due_;      // by the moment at which they fell due; the urgent ones earlier
+  Places waiting_;  // keyed by the time at which the wait ends
+  Places due_;      // keyed by the time of becoming ready, less a head start if urgent
   uint64_t turn_ = 0;
   uint64_t news_ = 0;
   size_t answered_ = 0;  // in this turn

@@ -11,13 +11,13 @@
 namespace holdfast::daemon {
 namespace {
 
-// A command is timed under the name of the method of ClientRecord that would carry it.
+// Returns the ordinal of the equivalent ClientRecord method, under which the command is timed.
 uint16_t method_for(const locks::Body& body) {
   using namespace locks;
   const auto place_among = [&body]<class... Bodies>() {
     uint16_t place = 0;
     static_cast<void>(((!std::holds_alternative<Bodies>(body) && ++place) && ...));
-    return place;  // behind the last of them stands `command`, which carries all others
+    return place;  // if none matches, the ordinal of `command`, which carries all other kinds
   };
   return place_among.operator()<OpenLease, CloseLease, Acquire, CancelWait, Release, ForgetClient,
                                 Convert, SetHoldValue, ForceRelease, Txn, SetPolicy, AdoptLease>();
@@ -36,7 +36,7 @@ class ToldCommands {
   }
   KJ_DISALLOW_COPY(ToldCommands);
 
-  // What this throws ends the connection.
+  // Handles one message. An exception closes the connection.
   void take(wire::Told::Reader told) {
     const uint64_t tag = told.getTag();
     if (!told.hasCommand() && !told.hasRenew()) return drop(tag);
@@ -88,7 +88,7 @@ class ToldCommands {
   };
 
   void renew(uint64_t tag, wire::Cell::RenewParams::Reader asked) {
-    constexpr uint16_t kRenewMethod = 2;  // of Cell
+    constexpr uint16_t kRenewMethod = 2;  // the ordinal of Cell.renew
     KJ_REQUIRE(renewals_.size() < rpc::kMaxOpenCalls,
                "too many renewals are pending on this connection", rpc::kMaxOpenCalls);
     auto request = read_renewal(*client_, asked);
@@ -121,7 +121,7 @@ class ToldCommands {
     forget(asked);
   }
 
-  // This ends the notification, never the operation (G7). The answer may be on its way already.
+  // Cancels only the response, never the operation (G7). The response may already have been sent.
   void drop(uint64_t tag) {
     if (const auto renewal = renewals_.extract(tag)) access_.drop(renewal.mapped().ref);
     const auto found = open_.find(tag);
@@ -135,8 +135,8 @@ class ToldCommands {
     open_.erase(uint64_t{asked.tag});
   }
 
-  // As with calls: a client that sends faster than the log takes it has to wait. But its renewals
-  // would wait too, so the node reads on while it has room to spare.
+  // Backpressure, as for RPC calls: stop reading from a client that outpaces the log. That delays
+  // its renewals too, so keep reading while the total for all connections is small.
   void set_open_bytes(size_t bytes) {
     size_t& of_all = access_.told_bytes();
     of_all = of_all + bytes - std::exchange(open_bytes_, bytes);
@@ -170,9 +170,9 @@ class ToldCommands {
   const std::shared_ptr<ClientConnection> client_;
   NodeAccess& access_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;
-  // The client chooses the tags. In a hash table, all might fall into one bucket.
+  // These are not hash tables, because the client chooses the tags and could make them all collide.
   std::map<uint64_t, Asked> open_;        // by tag
-  size_t open_bytes_ = 0;                 // their sum
+  size_t open_bytes_ = 0;                 // the total size of the commands in open_
   std::map<uint64_t, Renewal> renewals_;  // by tag
 };
 

@@ -1,5 +1,5 @@
-// Commands and renewals that a client tells one way, and their answers (Told in holdfast.capnp).
-// They take the same way to the node as a call's, without the promises and messages of a call.
+// Commands and renewals that a client sends as one-way messages (Told in holdfast.capnp). They take
+// the same path to the node as RPC calls do, but avoid a call's promises and extra messages.
 #pragma once
 
 #include <memory>
@@ -9,8 +9,8 @@
 
 namespace holdfast::daemon {
 
-// From now on the client may tell commands, as long as the connection lasts. False: this connection
-// can carry only calls.
+// Accepts one-way commands on this connection until it closes. Returns false if the connection
+// can't carry them, or already does.
 bool take_told_commands(std::shared_ptr<ClientConnection> client,
                         std::shared_ptr<rpc::ConnectionHandle> connection);
 
