@@ -15,7 +15,7 @@ namespace {
 
 constexpr const char* kHomeNote = "/data-elsewhere";
 
-// The directory that the note in `dir` names.
+// Returns the data directory that is recorded in `dir`, if any.
 std::optional<std::string> noted_home(const std::string& dir) {
   std::error_code error;
   if (!std::filesystem::is_directory(dir, error)) return std::nullopt;
@@ -60,7 +60,7 @@ void check_data_home(const Config& config) {
                     "data back here, or abandoned it, run: rm {0}{2}",
                     dir, *home, kHomeNote));
   }
-  // A node that joins founds nothing, and its cell knows whether it was a member before.
+  // A joining node bootstraps nothing, and its cell knows whether it was a member before.
   if (config.service_dir.empty() || !config.join.empty() || has_data(dir)) return;
   if (const auto home = noted_home(config.service_dir)) {
     refuse_home(

@@ -20,15 +20,15 @@ namespace {
 
 using Kind = store::StoreError::Kind;
 
-// What a directory holds, and whose it is.
+// An opened data directory, and the node that it belongs to.
 struct Found {
   OpenedStore opened;
   base::NodeId owner;
-  std::optional<store::OtherOwner> other;  // set if that isn't this node
+  std::optional<store::OtherOwner> other;  // set if the owner is not this node
 };
 
-// The directory of another node that has others in its cell may be here by mistake: it stays as it
-// is.
+// Opens the directory even if it has another node's ID, but only if that node is alone in its cell.
+// A multi-node cell's directory may be here by mistake, and is left untouched.
 Found open_whosever(const Config& config) {
   try {
     return {open_store(config), config.id, std::nullopt};
@@ -52,7 +52,7 @@ std::string list_text(const Config& config) {
   return text;
 }
 
-// "2 keys, 1 lease"; empty: nothing.
+// Describes the table's contents, such as "2 keys, 1 lease". Returns "" if it is empty.
 std::string contents_of(const locks::LockTable& table) {
   const locks::LockTable::Counts counts = table.counts();
   std::string text;
@@ -68,12 +68,12 @@ std::string contents_of(const locks::LockTable& table) {
   return text;
 }
 
-// It never had another member. What was forced or restored counts as a cell that somebody made.
+// Whether the cell has never had another member. A forced or restored cell needs its own check.
 bool is_alone(const Found& found) {
   const base::RecoveredLog& log = found.opened.recovered;
   const base::Config& recorded = found.opened.table.config();
-  // log.db knows of changes too, but not who was removed by them: the record decides, if it has
-  // any.
+  // log.db also has membership changes, but not the removed members, so prefer state.db's
+  // configuration.
   if (log.config.version > std::max(base::ConfigVersion{1}, recorded.version)) return false;
   const base::Config& cell = recorded.version ? recorded : log.config;
   return log.founding == base::FoundingState::kFounded && cell.removed.empty() &&
@@ -104,8 +104,8 @@ void put_aside(const Config& config, Found found) {
        {"next_revision", std::to_string(given_out.next().value)}});
 }
 
-// Applies what was accepted and isn't recorded yet. What is_alone() and the contents say counts
-// only then: somebody may have joined, or taken a lock, in the last second.
+// Applies the slots that are accepted but not yet recorded. is_alone() and contents_of() need this
+// first, since a node may have joined, or a client taken a lock, in the last second.
 void apply_all(const Config& config, Found& found) {
   const auto applied =
       node::last_state_of(found.opened.recovered, config.level, found.opened.table);
@@ -133,7 +133,7 @@ void apply_all(const Config& config, Found& found) {
                   wanted, found.other ? fmt::format("with --id {}, ", found.owner.value) : ""));
 }
 
-// The same node, as it was started before `data-dir` named another directory.
+// Returns the configuration that this node had when `dir` was its data directory.
 Config as_started_in(Config config, const std::string& dir) {
   config.data_dir = dir;
   config.service_dir.clear();
@@ -141,7 +141,7 @@ Config as_started_in(Config config, const std::string& dir) {
   return config;
 }
 
-// Puts the cell of the former directory aside if nobody uses it. Else returns what it is.
+// Archives the cell in the former directory and returns "" if it is unused. Otherwise describes it.
 std::string put_aside_if_unused(const Config& former) {
   try {
     Found found = open_whosever(former);
@@ -161,8 +161,8 @@ std::string put_aside_if_unused(const Config& former) {
   }
 }
 
-// The data directory is empty, and the node may have used `dir` until now. It never serves from
-// there, and never leaves a used cell behind. Returns how far the revisions went there.
+// Handles `dir`, which the node may have used before its data directory changed. It never serves
+// from there, and throws rather than abandon a cell in use. Returns the last revision issued there.
 base::Revision leave_former_directory(const Config& config, const std::string& dir) {
   if (dir.empty() || !has_data(dir)) return {};
   const bool is_in_question = !has_data(config.data_dir) && !is_data_home_noted(config) &&

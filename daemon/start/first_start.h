@@ -1,10 +1,9 @@
-// The first start with a configuration.
+// Handles the first start of a node after it has been configured.
 //
-// A package starts the daemon before anybody has configured it, and it founds a cell of its own.
-// When it is then told of others, that cell must not go on beside the configured one: each would
-// grant the same locks. If nobody uses it, it gives way: its files are put aside, and the next
-// cell's revisions begin above its own. If somebody does, the operator has to say what becomes of
-// it.
+// A package starts the daemon before it is configured, so it bootstraps a single-node cell. Once it
+// is configured for another cell, the first must not keep running, since both would grant the same
+// locks. If the first cell is unused, its files are archived, and the next cell's revisions start
+// above its own. If it is in use, the operator must decide what happens to it.
 #pragma once
 
 #include "daemon/config/config.h"
@@ -12,11 +11,11 @@
 
 namespace holdfast::daemon {
 
-// As open_store(), but of the cell that the configuration is about; sets config.given_out. Throws
-// store::StoreError.
+// Like open_store(), but first archives an unused single-node cell that the configuration replaces.
+// Sets config.given_out. Throws store::StoreError.
 OpenedStore open_configured(Config& config);
 
-// --give-up-cell: puts the cell of this node alone aside, whatever is in it.
+// --give-up-cell: archives this node's single-node cell, even if it is in use.
 void give_up_cell(Config config);
 
 }  // namespace holdfast::daemon

@@ -14,7 +14,7 @@
 namespace holdfast::daemon {
 namespace {
 
-constexpr const char* kTlsRequiredNote = "/tls-required";  // empty, in the data directory
+constexpr const char* kTlsRequiredNote = "/tls-required";  // an empty file in the data directory
 constexpr auto kTlsAnswerWithin = 1000 * kj::MILLISECONDS;
 
 kj::Promise<void> try_tls(rpc::UvEventPort& port, const rpc::Address& address,

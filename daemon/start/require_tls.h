@@ -1,4 +1,4 @@
-// A node must not begin to require TLS while a member has none: they would lose each other (A10).
+// Stops a node from requiring TLS while a member has TLS off, which would disconnect them (A10).
 #pragma once
 
 #include <stdexcept>
@@ -13,9 +13,9 @@ class TlsStepSkipped : public std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
-// Asks the other nodes at the first start with tls = required, and throws TlsStepSkipped if one
-// answers without TLS. Later starts ask nobody: one node that is set back by mistake must not keep
-// the others from starting.
+// At the first start with tls = required, probes the other nodes, and throws TlsStepSkipped if one
+// responds in plaintext. Later starts skip the check, so that turning TLS off on one node by
+// mistake can't keep the others from starting.
 void check_others_speak_tls(rpc::EventLoop& loop, const Config& config,
                             const std::vector<rpc::Address>& others);
 

@@ -19,14 +19,14 @@
 namespace holdfast::daemon {
 namespace {
 
-// A node dials a missing member at least so often.
+// A node tries to reconnect to a missing member at least this often.
 constexpr auto kOldNodesDialWithin = (rpc::kDialTimeoutMs + rpc::kMaxRedialMs) * kj::MILLISECONDS;
 constexpr auto kOldNodeAnswersWithin = rpc::kHelloTimeoutMs * kj::MILLISECONDS;
-// The operator may have stopped the old majority only a moment ago.
+// If the old majority was only just stopped, its leader needs this long to step down.
 constexpr auto kLoneLeaderResignsWithin = 2 * base::kDefaultElectionMs * kj::MILLISECONDS;
 constexpr size_t kMaxOldDiallers = 4 * base::kMaxMembers;
 
-// Takes the hellos of nodes, and serves nobody.
+// Receives the hellos of other nodes, and rejects every call.
 class HelloCatcher final : public wire::Holdfast::Server {
  public:
   explicit HelloCatcher(std::function<void(const paxos::Hello&)> take) : take_(std::move(take)) {}
@@ -54,9 +54,9 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
   OldCellSearch(rpc::EventLoop& loop, const Config& config, const OpenedStore& opened)
       : loop_(loop), config_(config), opened_(opened), gate_(loop.port(), config, *this) {}
 
-  // Returns what stands in the way, in words; empty: nothing.
+  // Returns a description of an old cell that may still be serving, or "" if there is none.
   std::string run() {
-    loop_.wait_scope().poll();  // the loop's time is from before the databases were opened
+    loop_.wait_scope().poll();  // the loop's clock is stale after opening the databases
     const base::Config& own = opened_.recovered.config;
     const auto& listed = config_.cluster.size() > 1 ? config_.cluster : own.members;
     for (const base::Member& member : listed) {
@@ -77,19 +77,19 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
 
  private:
   struct OldCell {
-    std::string address;  // of one of its nodes
+    std::string address;  // the address of one of its nodes
     bool shares_an_address = false;
     bool has_leader = false;
-    size_t voters = 0;  // 0: it has dialled this node, and can't be asked
+    size_t voters = 0;  // 0: the cell connected to this node, but its status is unknown
     std::set<uint64_t> voters_up;
   };
 
   const locks::LockTable& table() const override { return opened_.table; }
-  void taskFailed(kj::Exception&&) override {}  // no node answers there
+  void taskFailed(kj::Exception&&) override {}  // no node responds at that address
 
   bool may_be_old_cell(base::CellId cell) const {
     const base::RecoveredLog& log = opened_.recovered;
-    // The backup of an older release names no cell (store::heir_id), so any cell may be the one.
+    // An older release's backup has no cell ID (store::heir_id), so any cell may be the old one.
     return cell && cell != log.config.cell &&
            (base::are_kin(log.config.cell, cell) ||
             base::are_kin(log.config.cell, log.incarnation));
@@ -112,7 +112,7 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
     };
     std::vector<rpc::Address> ports = config_.listen;
     std::erase_if(ports, [](const auto& each) { return each.kind != rpc::Address::Kind::kTcp; });
-    const auto on_failed = [](const std::string&) {};  // the start that follows fails too
+    const auto on_failed = [](const std::string&) {};  // the normal startup will report the error
     const Listeners listeners(
         loop_.port(), "restored from a backup: checking that the old cell is no longer running",
         ports, {serve, nullptr, on_failed});
@@ -124,7 +124,7 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
     OldCell& cell = cells_[hello.cell];
     cell.shares_an_address = true;
     cell.address = hello.address;
-    // It may have started since it was asked.
+    // Query the sender even if it was queried before, since it may have started in the meantime.
     if (diallers_.insert(hello.address).second) ask(hello.address, false);
   }
 

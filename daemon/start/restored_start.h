@@ -1,11 +1,11 @@
-// The first start of a restored node (S5).
+// Checks, at the first start of a restored node, that the old cell is no longer running (S5).
 //
-// An operator may restore a backup to mend one dead node, while the other nodes serve on. If the
-// restored cell ever led, it would end them. So its nodes look for the old cell before they vote.
+// An operator may restore a backup to repair one dead node while the others are still serving. If
+// the restored cell ever had a leader, it would shut them down. So its nodes check before voting.
 //
-// A backup doesn't list the founders of its cell. So the node asks at the addresses that it was
-// given, and listens for a moment: if it has taken a member's place, the old nodes dial it. A test
-// restore at other addresses meets nobody.
+// A backup doesn't list its cell's first members. So the node queries the addresses that it was
+// given, and listens briefly: if it has taken a member's address, the old nodes will connect to it.
+// A test restore at other addresses finds no old node.
 #pragma once
 
 #include "daemon/config/config.h"
@@ -14,8 +14,8 @@
 
 namespace holdfast::daemon {
 
-// Throws store::StoreError if the old cell serves. Does nothing unless the directory was restored,
-// and has never voted.
+// Throws store::StoreError if the old cell is serving. Does nothing unless the directory was
+// restored from a backup and the node has not voted since.
 void check_old_cell_is_gone(rpc::EventLoop& loop, const Config& config, const OpenedStore& opened);
 
 }  // namespace holdfast::daemon

@@ -1,5 +1,5 @@
-// The last starts of this node, and how each process ended: the file `starts` in the data
-// directory. Only a finding goes by it, so a file that is lost or can't be written does no harm.
+// This node's recent starts, and whether each process exited cleanly, in the file `starts` in the
+// data directory. Only a finding depends on the file, so a failure to keep it is harmless.
 #pragma once
 
 #include <cstdint>
@@ -10,10 +10,10 @@ namespace holdfast::daemon {
 
 struct Start {
   int64_t wall_ms = 0;
-  bool has_stopped = false;  // that process ended because it was asked to
+  bool has_stopped = false;  // the process shut down cleanly, on request
 };
 
-// Adds this process, and returns all starts that are kept, oldest first.
+// Records this process's start, and returns all recorded starts, oldest first.
 std::vector<Start> note_start(const std::string& data_dir);
 void note_clean_stop(const std::string& data_dir, std::vector<Start> starts);
 
