@@ -10,7 +10,7 @@
 namespace holdfast::daemon {
 namespace {
 
-// It comes in the middle of a memcpy into such a page, so nothing that the log needs is half done.
+// The signal interrupts a memcpy to the mapped page, never the logger, so it is safe to log here.
 void end_by_bus_error(int) {
   log_error("the disk is full or failing: exiting immediately",
             {{"event", "disk_failed"},

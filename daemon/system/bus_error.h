@@ -1,8 +1,8 @@
-// SIGBUS: what the kernel says when it can't write a page of a file that is mapped into memory.
+// Handles SIGBUS, which the kernel raises when it can't write a page of a memory-mapped file.
 //
-// SQLite shares the index of state.db's WAL that way. On btrfs each write into it needs room on the
-// disk; elsewhere it fails once the disk has failed. The process ends as after any write that fails
-// (P11), and says why.
+// SQLite maps the index of state.db's WAL. On btrfs each write to it needs free space; on other
+// file systems it fails only if the disk has failed. The handler logs the cause and exits, as after
+// any failed write (P11).
 #pragma once
 
 namespace holdfast::daemon {

@@ -57,7 +57,7 @@ kj::Promise<void> Listeners::find(const rpc::Address& name) {
   return port_.resolver().resolve(name).then(
       [this, &name](const Sockets& sockets) {
         auto rest = bind_all(name, sockets);
-        // None is this machine's: the name may be given another address, as a pod's is.
+        // No resolved address is local yet. A pod's DNS record can lag behind its address.
         if (missing_.contains(name.text()))
           return pause().then([this, &name] { return find(name); });
         if (events_.others && all_are_loopback(sockets) &&
@@ -87,14 +87,14 @@ kj::Promise<void> Listeners::bind_all(const rpc::Address& address, Sockets socke
 
 std::string Listeners::bind(const rpc::Address& address, const rpc::SocketAddress& socket) {
   const bool is_wildcard = rpc::reach_of(socket) == rpc::Reach::kNobody;
-  // [::] means all interfaces, also where the kernel was started without IPv6.
+  // [::] means all interfaces, so fall back to 0.0.0.0 if the kernel has no IPv6.
   if (is_wildcard && socket.family() == AF_INET6 && !kernel_has_ipv6()) {
     return bind(address, *rpc::numeric({rpc::Address::Kind::kTcp, "0.0.0.0", address.port}));
   }
   if (sockets_.contains(socket.text()) || (widened_.contains(address.port) && !is_wildcard))
     return {};
   const bool is_unix = address.kind == rpc::Address::Kind::kUnix;
-  // [::] by itself takes IPv4 as well.
+  // If [::] is the only address on its port, it accepts IPv4 connections too.
   const bool v6_only = widened_.contains(address.port) ||
                        std::ranges::count(addresses_, address.port, &rpc::Address::port) > 1;
   if (is_unix) make_socket_directory(address.host);
@@ -121,7 +121,7 @@ void Listeners::wait_for(const rpc::Address& address, const std::string& why) {
            {{"address", address.text()}, {"reason", why}});
 }
 
-// The other nodes may all be on this machine, and then nothing else tells the operator.
+// Warns if the name resolves to 127.0.1.1. widen() won't warn if all known peers are local.
 void Listeners::warn_of_own_name(const rpc::Address& name, const Sockets& loopback) const {
   const auto is_own_name = [](const rpc::SocketAddress& socket) {
     return socket.text().starts_with("127.0.1.1:");
@@ -133,8 +133,8 @@ void Listeners::warn_of_own_name(const rpc::Address& name, const Sockets& loopba
                   name.host));
 }
 
-// Debian writes "127.0.1.1 HOSTNAME" into /etc/hosts. A node on another machine means another
-// address by that name. Nodes that all share one machine stay on loopback.
+// Debian maps the host name to 127.0.1.1 in /etc/hosts, which other machines can't reach. So listen
+// on all interfaces once a peer is on another machine. If all nodes are local, stay on loopback.
 kj::Promise<void> Listeners::watch_others(const rpc::Address& name, const Sockets& loopback) {
   if (widened_.contains(name.port)) return kj::READY_NOW;
   for (const rpc::Address& other : events_.others()) {
@@ -163,7 +163,7 @@ void Listeners::widen(const rpc::Address& name, const Sockets& loopback) {
 }
 
 void Listeners::taskFailed(kj::Exception&& error) {
-  constexpr std::string_view kOfKj = "std::exception: ";  // before the words of a ListenError
+  constexpr std::string_view kOfKj = "std::exception: ";  // KJ's prefix for a ListenError
   const std::string why = error.getDescription().cStr();
   events_.on_failed(why.substr(why.starts_with(kOfKj) ? kOfKj.size() : 0));
 }

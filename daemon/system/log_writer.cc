@@ -29,7 +29,7 @@ void write_to_stderr(std::string_view text) {
       pollfd writable{STDERR_FILENO, POLLOUT, 0};
       poll(&writable, 1, -1);
     } else if (errno != EINTR) {
-      return;  // nobody reads any more
+      return;  // the reader is gone, or the write failed
     }
   }
 }
@@ -41,7 +41,7 @@ struct LogWriter {
     try {
       std::thread([this] { serve(); }).detach();
       has_thread = true;
-    } catch (const std::system_error&) {  // the daemon is about to say that it lacks threads
+    } catch (const std::system_error&) {  // the daemon will soon report that it can't start threads
     }
   }
 
@@ -68,7 +68,7 @@ struct LogWriter {
   uint64_t dropped = 0, untold = 0;
 };
 
-// Never destroyed: its thread may be stuck in a write when the process ends.
+// The writer is never destroyed, because its thread may be blocked in a write at exit.
 LogWriter& log_writer() {
   static auto* const writer = new LogWriter;
   return *writer;
@@ -87,7 +87,7 @@ void write_log_line(std::string_view line) {
   }
   writer.unwritten_bytes += writer.lines.emplace_back(line).size();
   writer.changed.notify_all();
-  // A file gets even the line before a crash, unless its disk has fallen behind (G11).
+  // For a file, wait briefly so that a crash can't lose the line, unless the disk lags (G11).
   if (!writer.is_file || writer.unwritten_bytes > line.size()) return;
   writer.changed.wait_for(lock, kFileLineWithin, [&] { return writer.unwritten_bytes == 0; });
 }
