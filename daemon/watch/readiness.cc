@@ -22,13 +22,13 @@ kj::Promise<void> report_readiness(kj::Timer& timer, NodeAccess& access, const L
   if (serves) parts.emplace_back("serving");
   for (const Verdict& verdict : found) parts.push_back(verdict.finding.message);
   std::string status = fmt::format("{}", fmt::join(parts, "; "));
-  // A message may quote a peer, and another line would be another order to the service manager.
+  // A message may quote a peer, and the service manager would parse a second line as a command.
   std::ranges::replace(status, '\n', ' ');
   if (status != told) {
     const bool is_newly_ready = serves && !told.starts_with("serving");
     const bool has_arrived = notify_service_manager("STATUS=" + status) &&
                              (!is_newly_ready || notify_service_manager("READY=1"));
-    if (!has_arrived) status.clear();  // so the next look tells it again
+    if (!has_arrived) status.clear();  // so that the next iteration sends it again
   }
   return timer.afterDelay((serves ? 1'000 : 20) * kj::MILLISECONDS).then([&, status] {
     return report_readiness(timer, access, listeners, status);

@@ -1,4 +1,4 @@
-// Shows a node's findings in its log and to the service manager, and says when the node serves.
+// Reports a node's findings to its log and to the service manager, and signals when it is ready.
 #pragma once
 
 #include <kj/async.h>
@@ -9,7 +9,7 @@
 
 namespace holdfast::daemon {
 
-// Goes on until the promise is dropped.
+// Reports periodically until the promise is dropped.
 kj::Promise<void> report_readiness(kj::Timer& timer, NodeAccess& access, const Listeners& listeners,
                                    const std::string& told = {});
 
