@@ -1,4 +1,4 @@
-// What a connection has proven about its other side, before the first call.
+// Proof: the result of authenticating the other end of a connection, before its first call.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +9,10 @@
 
 namespace holdfast::rpc {
 
-// The name of the nodes' certificates, unless the setting node-names gives others.
+// The name in node certificates, unless the setting node-names overrides it.
 inline constexpr std::string_view kNodeName = "holdfast-node";
 
-// The numbers are those of peer.capnp.
+// The values must match those in peer.capnp.
 enum class TlsMode : uint8_t { kUnknown, kOff, kOptional, kRequired };
 
 constexpr std::string_view tls_mode_name(TlsMode mode) {
@@ -25,17 +25,17 @@ constexpr std::string_view tls_mode_name(TlsMode mode) {
 }
 
 struct Proof {
-  // The numbers are those of holdfast.capnp.
+  // The values must match those in holdfast.capnp.
   enum class Channel : uint8_t { kPlain, kTls, kUnix } channel = Channel::kPlain;
-  base::Principal principal;  // `expired` is not set here: it depends on when one asks
-  int64_t expires_ms = 0;     // unix ms at which the first certificate of its chain ends; 0: never
-  // Why this connection may do nothing. The principal is `*` then.
+  base::Principal principal;  // `expired` is not set here, because it changes over time
+  int64_t expires_ms = 0;     // the earliest expiry in the certificate chain, in unix ms; 0: never
+  // If not empty, why the connection is rejected. The principal is then `*`.
   std::string refusal;
-  // The user database didn't answer, so numbers stand for a unix user's name and groups.
+  // The user database didn't respond, so the unix user and groups are given as numeric IDs.
   bool is_unnamed = false;
-  bool has_node_name = false;  // by the setting node-names of the node that judged it
-  bool ends_with_ca = false;   // `expires_ms` is the end of a CA, not of the certificate itself
-  int64_t notice_ms = 0;       // the first expiry_notice_ms() of its chain; not passed on
+  bool has_node_name = false;  // the name is in the verifying node's node-names
+  bool ends_with_ca = false;   // `expires_ms` is a CA's expiry, not the certificate's own
+  int64_t notice_ms = 0;       // the earliest expiry_notice_ms() in the chain; not relayed
 
   bool is_node() const { return channel == Channel::kTls && has_node_name; }
 };

@@ -33,14 +33,14 @@ std::optional<double> parse_duration_ms(std::string_view text) {
   for (bool is_first = true;; is_first = false) {
     double number = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    // "-0", "inf" and "nan" are numbers to from_chars.
+    // from_chars accepts "-0", "inf" and "nan".
     if (error != std::errc() || !std::isfinite(number) || std::signbit(number)) return std::nullopt;
     text.remove_prefix(static_cast<size_t>(end - text.data()));
     if (is_first && text.empty()) return number * 1e3;
     skip_space();
     const std::string_view name = text.substr(0, text.find_first_of("0123456789 "));
     const auto* unit = std::ranges::find_if(kUnits, [&](auto each) { return each.first == name; });
-    // The units must get smaller: "1m1h" and "1h30" are more likely slips than sums.
+    // The units must decrease: "1m1h" and "1h30" are more likely to be typos than sums.
     if (unit == std::end(kUnits) || unit->second >= last_unit) return std::nullopt;
     last_unit = unit->second;
     total += number * last_unit;

@@ -1,4 +1,4 @@
-// Numbers, durations, members and settings files as people type them, for the daemon and clients.
+// Parses user input for the daemon and the clients: numbers, durations, members and settings files.
 #pragma once
 
 #include <cstdint>
@@ -11,10 +11,10 @@
 
 namespace holdfast::rpc {
 
-// Without white space at either end, such as the CR of a file from Windows.
+// Removes leading and trailing white space, including the CR of a Windows line ending.
 std::string_view strip_space(std::string_view text);
 
-// A whole number from 1 to what TOML and SQLite, too, can hold.
+// Parses an integer from 1 to INT64_MAX, the largest that TOML and SQLite can hold.
 std::optional<uint64_t> parse_positive(std::string_view text);
 
 // "500ms", "10s", "2m", "1.5h", "1d", "1h30m", "2 min 5 s"; a bare number is seconds. Never
@@ -23,12 +23,12 @@ std::optional<double> parse_duration_ms(std::string_view text);
 
 struct TypedMember {
   uint64_t id = 0;
-  Address address;  // that other machines can dial
+  Address address;  // an address that other machines can connect to
 };
-// "1=node1.example.org:7420". nullopt: `why` says what is wrong.
+// Parses "1=node1.example.org:7420". On failure, returns nullopt and sets `why`.
 std::optional<TypedMember> parse_member(std::string_view text, std::string& why);
 
-// The text of a TOML file, which may be a pipe. nullopt: `why` says what is wrong with the file.
+// Reads a TOML file, which may be a pipe. On failure, returns nullopt and sets `why`.
 std::optional<std::string> read_toml_text(std::istream& file, std::string& why);
 
 }  // namespace holdfast::rpc

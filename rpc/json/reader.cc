@@ -15,7 +15,7 @@ namespace {
 
 using JsonKind = JsonValue::Kind;
 
-// Takes the events of nlohmann's parser. It ends the parse at a limit, before memory is spent.
+// A SAX handler for nlohmann's parser. It aborts the parse at a limit, before allocating more.
 class TreeBuilder {
  public:
   bool null() { return add({}); }
@@ -28,7 +28,7 @@ class TreeBuilder {
     return is_whole ? number_unsigned(static_cast<uint64_t>(value)) : add({JsonKind::kOtherNumber});
   }
   bool string(std::string& value) { return add({JsonKind::kText, 0, std::move(value)}); }
-  static bool binary(nlohmann::json::binary_t&) { return false; }  // no text has any
+  static bool binary(nlohmann::json::binary_t&) { return false; }  // never called for JSON text
   bool start_object(size_t) { return open(JsonKind::kObject); }
   bool start_array(size_t) { return open(JsonKind::kArray); }
   bool key(std::string& name) {
@@ -40,7 +40,7 @@ class TreeBuilder {
     open_.pop_back();
     return true;
   }
-  // "[json.exception.parse_error.101] parse error at line 1, column 9: why; last read: '...'"
+  // Trims "[json.exception.parse_error.101] parse error at line 1, column 9: why; last read: ..."
   bool parse_error(size_t position, const std::string&, const nlohmann::json::exception& error) {
     std::string_view why = error.what();
     why.remove_prefix(why.find("] ") + 2);
@@ -79,7 +79,7 @@ class TreeBuilder {
     return false;
   }
 
-  std::vector<JsonValue*> open_;  // only the innermost one grows, so the others stay in place
+  std::vector<JsonValue*> open_;  // only the innermost grows, so these pointers stay valid
   std::string name_;
   size_t values_ = 0;
 };
@@ -92,7 +92,7 @@ std::string quoted_name(std::string_view name) {
 }  // namespace
 
 JsonValue parse_json(std::string_view text, const std::string& what) {
-  // The parser takes a zero byte for the end, and would ignore the rest.
+  // The parser treats a NUL byte as the end of the input, and would ignore the rest.
   if (const size_t zero = text.find('\0'); zero != text.npos) {
     throw JsonError(what + " is not JSON in UTF-8: byte " + std::to_string(zero + 1) + " is zero");
   }

@@ -1,4 +1,4 @@
-// Reads JSON that people and programs send. Every error says what is wrong, and where.
+// Parses and validates JSON input. Every error says what is wrong, and where.
 #pragma once
 
 #include <cstddef>
@@ -12,8 +12,8 @@
 
 namespace holdfast::rpc {
 
-constexpr size_t kMaxJsonDepth = 16;  // arrays and objects inside each other
-// Far above the largest request. It bounds the time and the memory that one text can take.
+constexpr size_t kMaxJsonDepth = 16;  // the nesting depth of arrays and objects
+// Far more than any valid request has. It bounds the time and memory that one document can take.
 constexpr size_t kMaxJsonValues = 10'000;
 
 struct JsonError : std::runtime_error {
@@ -23,37 +23,37 @@ struct JsonError : std::runtime_error {
 struct JsonValue {
   enum class Kind : uint8_t { kNull, kFlag, kWhole, kOtherNumber, kText, kArray, kObject };
   Kind kind = Kind::kNull;
-  uint64_t whole = 0;  // of kWhole and kFlag
+  uint64_t whole = 0;  // the value of a kWhole or kFlag
   std::string text;
-  std::vector<JsonValue> items;  // of kArray, and the fields of kObject in their order
-  std::string name;              // of a field
+  std::vector<JsonValue> items;  // an array's items, or an object's fields in order
+  std::string name;              // the key, if this value is a field of an object
 };
 
-// `what` names the text in errors: "the body". A byte order mark is skipped. Throws JsonError.
+// `what` names the input in errors, such as "the body". Skips a byte order mark. Throws JsonError.
 JsonValue parse_json(std::string_view text, const std::string& what);
 
-// A value, and its place for errors: locks[0].name. All methods throw JsonError if the value is of
-// another kind. It points into the JsonValue.
+// A reference into a JsonValue, with its path for error messages, such as locks[0].name. The
+// accessors throw JsonError if the value has the wrong type.
 class JsonPlace {
  public:
-  // Errors begin with `what`, as above.
+  // Error messages begin with `what`, such as "the body".
   JsonPlace(const JsonValue& root, const char* what) : value_(&root), what_(what) {}
 
   bool is(JsonValue::Kind kind) const { return value_->kind == kind; }
   bool flag() const;
   const std::string& text() const;
-  std::string bytes() const;  // of a string, or of {"base64":"..."}
-  // Of a number, or of a string of digits.
+  std::string bytes() const;  // accepts a string, or {"base64":"..."}
+  // Accepts a number, or a string of digits.
   uint64_t whole(uint64_t least = 0, uint64_t most = UINT64_MAX) const;
   std::vector<JsonPlace> items() const;
 
-  // The value is an object, has no other fields than these, and has none twice.
+  // Throws unless the value is an object that has only these fields, and no duplicates.
   void allow_fields(std::initializer_list<std::string_view> names) const;
-  // A field that is null counts as left out.
+  // A null field is treated as absent.
   std::optional<JsonPlace> field(std::string_view name) const;
   JsonPlace required(std::string_view name) const;
 
-  // The same value, with errors that read as if it were the whole text.
+  // Returns the same value with an empty path, so that errors describe it as the whole document.
   JsonPlace as_root() const { return {*value_, what_}; }
 
   [[noreturn]] void must_be(const std::string& wanted) const;

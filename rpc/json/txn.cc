@@ -49,7 +49,7 @@ locks::TxnOp operation_from_json(const JsonPlace& place) {
   if (parts.size() == 2 || (verb != "put" && !sequential)) place.must_be(wanted);
   locks::TxnOp put{Kind::kPut, parts[1].text(), parts[2].bytes(), {}, sequential};
   if (parts.size() == 3 || parts[3].is(JsonValue::Kind::kNull)) return put;
-  // An empty id comes from a variable that wasn't set. It must not make a key for ever.
+  // An empty ID probably comes from an unset variable, and must not create a permanent key.
   const std::optional<base::LeaseId> lease = base::parse_lease(parts[3].text());
   if (!lease) parts[3].must_be("the id of a lease in hexadecimal, or null for none");
   put.lease = *lease;

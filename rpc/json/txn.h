@@ -7,7 +7,7 @@
 
 namespace holdfast::rpc {
 
-// Reads those three fields of the object. The caller has checked which fields it has. Throws
+// Reads the fields compare, then and orelse. The caller must check for unknown fields. Throws
 // JsonError.
 locks::Txn txn_from_json(const JsonPlace& object);
 

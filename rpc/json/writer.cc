@@ -12,7 +12,7 @@ namespace {
 
 constexpr char32_t kReplacementCharacter = 0xfffd;
 
-// Beyond U+FFFF, JSON spells a character as UTF-16 does: as two halves.
+// JSON escapes a character above U+FFFF as a UTF-16 surrogate pair.
 void append_escape(std::string& out, char32_t code) {
   constexpr std::string_view kShortened = "\"\\\b\f\n\r\t", kLetters = "\"\\bfnrt";
   const size_t place = code < 0x80 ? kShortened.find(static_cast<char>(code)) : kShortened.npos;
@@ -34,7 +34,7 @@ bool needs_escape(utf8proc_int32_t code) {
          category == UTF8PROC_CATEGORY_ZP;
 }
 
-// Appends the first character of `bytes`, and returns how many bytes that was.
+// Appends the first character of `bytes`, and returns the number of bytes consumed.
 size_t append_character(std::string& out, std::string_view bytes) {
   utf8proc_int32_t code = 0;
   const auto size = utf8proc_iterate(reinterpret_cast<const utf8proc_uint8_t*>(bytes.data()),

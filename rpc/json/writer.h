@@ -1,5 +1,5 @@
-// Writes JSON on one line. Every parser takes it and no terminal acts on it, whatever bytes its
-// strings are made of.
+// Writes single-line JSON. Whatever bytes the strings contain, the output is valid JSON and has no
+// terminal control sequences.
 #pragma once
 
 #include <concepts>
@@ -11,12 +11,12 @@
 
 namespace holdfast::rpc {
 
-// With its quotes. Bytes that are not UTF-8 become U+FFFD. Controls and invisible characters
-// become escapes.
+// Returns a quoted JSON string. Invalid UTF-8 becomes U+FFFD, and control and invisible characters
+// are escaped.
 std::string json_string(std::string_view bytes);
 std::string base64_text(std::string_view bytes);
 
-// The name of a field. An item of an array, and the outermost value, have none.
+// The name of a field. Array items and the top-level value have no name.
 struct JsonName {
   JsonName() = default;
   JsonName(const char* name) : text(name), is_given(true) {}
@@ -37,19 +37,19 @@ class JsonWriter {
   JsonWriter& flag(JsonName name, bool value) { return literal(name, value ? "true" : "false"); }
   JsonWriter& text(JsonName name, std::string_view value);
   JsonWriter& texts(JsonName name, const std::vector<std::string>& values);
-  // A string if the bytes are UTF-8, else {"base64":"..."}.
+  // Writes a string if the bytes are valid UTF-8, and {"base64":"..."} otherwise.
   JsonWriter& bytes(JsonName name, std::string_view value);
-  // For counts, sizes and durations.
+  // Writes a JSON number. Use it for counts, sizes and durations.
   template <std::integral Number>
   JsonWriter& count(JsonName name, Number value) {
     return literal(name, std::to_string(value));
   }
-  // A string of digits, for tokens, revisions and times: many parsers keep only 53 bits.
+  // Writes a string of digits, for tokens, revisions and times: many parsers keep only 53 bits.
   template <std::integral Number>
   JsonWriter& large(JsonName name, Number value) {
     return text(name, std::to_string(value));
   }
-  // JSON has no infinite numbers, so these become strings.
+  // Writes infinities and NaN as strings, because JSON has no such numbers.
   JsonWriter& real(JsonName name, double value);
 
   std::string take() { return std::move(out_); }

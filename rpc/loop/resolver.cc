@@ -24,8 +24,8 @@ kj::Exception not_found(const Address& address, const std::string& why) {
           kj::str("the name ", address.host, " can't be looked up: ", why)};
 }
 
-// With "hosts: dns files", getaddrinfo() reports the last source's "not known", also if the name
-// servers before it are down. So they are asked once more, by themselves.
+// With "hosts: dns files", getaddrinfo() reports the last source's "not known" even if the name
+// servers are down. This function asks them directly whether the name doesn't exist.
 bool name_servers_deny(const std::string& host) {
   std::array<unsigned char, NS_PACKETSZ> answer;
   const int size = res_search(host.c_str(), ns_c_in, ns_t_a, answer.data(), NS_PACKETSZ);
@@ -37,7 +37,7 @@ bool name_servers_deny(const std::string& host) {
 struct Resolver::Found {
   Addresses addresses;
   std::string why_none;
-  bool is_certain = false;  // a name server has answered
+  bool is_certain = false;  // the result is definite, and replaces the cached addresses
 
   static Found of(const Address& address, bool was_known) {
     const addrinfo hints{.ai_flags = AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
@@ -61,7 +61,7 @@ struct Resolver::Found {
 
 struct Resolver::WayBack {
   std::mutex mutex;
-  bool is_open = true;  // the resolver is still there
+  bool is_open = true;  // false once the Resolver has been destroyed
 };
 
 Resolver::Resolver(UvEventPort& port) : port_(port), way_back_(std::make_shared<WayBack>()) {}
@@ -94,7 +94,7 @@ void Resolver::look_up(const Address& address) {
     const std::lock_guard lock(way_back->mutex);
     if (way_back->is_open) port_.post([this, address, found] { finish(address, found); });
   };
-  // The program's signals are for its own threads.
+  // Block all signals in the new thread, so that they go to the application's own threads.
   sigset_t all, before;
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);

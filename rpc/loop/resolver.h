@@ -1,8 +1,8 @@
-// Looking up host names, which may take many seconds and can't be called off.
+// Resolves host names asynchronously. A lookup may take many seconds, and can't be cancelled.
 //
-// Each name is looked up on a thread of its own, once for all callers on this loop. The look-up
-// goes on when they give up, so their next attempt finds its result; and nothing waits for the
-// thread, not even the end of the process.
+// Each name is resolved on its own thread, once for all callers on this event loop. The lookup
+// continues if the callers time out, so that their next attempt can use the result. Nothing waits
+// for the thread, not even at process exit.
 #pragma once
 
 #include <kj/async.h>
@@ -26,8 +26,8 @@ class Resolver {
   ~Resolver();
   KJ_DISALLOW_COPY(Resolver);
 
-  // At least one address, or DISCONNECTED with a sentence for people. While the name servers are
-  // slow or silent, the last addresses that they gave.
+  // Returns at least one address, or fails with DISCONNECTED and a readable message. While the name
+  // servers are slow or unreachable, returns the last addresses that they gave.
   kj::Promise<Addresses> resolve(const Address& address);
 
  private:

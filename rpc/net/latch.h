@@ -1,7 +1,7 @@
-// Latch: something that happens once, such as the end of a connection.
+// Latch: an event that happens once, such as the closing of a connection.
 //
 // A forked promise takes a kilobyte, and a node has tens of thousands of connections. So a latch
-// makes its promise only when somebody asks for it.
+// creates its promise only on demand.
 #pragma once
 
 #include <kj/async.h>
@@ -26,7 +26,7 @@ class Latch {
     return promise_.addBranch();
   }
 
-  // Costs no promise. A latch takes one such fulfiller, which must outlive it.
+  // Like when_set(), but without a promise. Takes only one fulfiller, which must outlive the latch.
   void fulfill_when_set(kj::PromiseFulfiller<void>& fulfiller) {
     other_ = &fulfiller;
     if (is_set_) fulfiller.fulfill();

@@ -22,15 +22,15 @@ kj::Exception handshake_refused(const std::string& why) {
   return refused_entry(base::ErrorCode::kUnauthenticated, why);
 }
 
-// The size of the record that `bytes` begins with. 0: these bytes are no record's header.
+// Returns the size of the TLS record at the start of `bytes`, or 0 if there is no valid header.
 size_t record_bytes(kj::ArrayPtr<const kj::byte> bytes) {
   if (bytes.size() < kRecordHeaderBytes) return 0;
   if (bytes[0] < kFirstRecordType || bytes[0] > kLastRecordType || bytes[1] != 3) return 0;
   return kRecordHeaderBytes + size_t{bytes[3]} * 256 + bytes[4];
 }
 
-// A session is given whole records only. So the stream's input always begins with a header, however
-// the network has cut it.
+// The session is given only complete records, so the stream's remaining input always begins with a
+// record header, however the network has split the data.
 kj::ArrayPtr<const kj::byte> whole_records(kj::ArrayPtr<const kj::byte> input) {
   size_t end = 0;
   for (;;) {
@@ -48,13 +48,13 @@ kj::Promise<void> await_record(BufferedStream& stream, bool is_first) {
   });
 }
 
-// What the loop and the thread of a step hand each other.
+// The state that the event loop shares with the thread that runs a handshake step.
 struct Shaking {
   std::shared_ptr<TlsSession> session;
   std::vector<unsigned char> input;
   ByteQueue output;
-  size_t taken = 0;        // of `input`
-  size_t taken_total = 0;  // of all steps
+  size_t taken = 0;        // bytes of `input` that the last step consumed
+  size_t taken_total = 0;  // bytes that all steps have consumed
 };
 
 kj::Promise<void> shake_on(BufferedStream& stream, const std::shared_ptr<Shaking>& shaking,
@@ -89,7 +89,7 @@ kj::Promise<void> shake_on(BufferedStream& stream, const std::shared_ptr<Shaking
 
 kj::Promise<Opening> await_opening(BufferedStream& stream) {
   return stream.when_input(2).then([&stream]() -> kj::Promise<Opening> {
-    // No Cap'n Proto frame begins with 16 03: it would claim more than 512 segments.
+    // No Cap'n Proto frame begins with the bytes 0x16 0x03: it would have more than 512 segments.
     if (stream.input()[0] != kHandshakeRecord || stream.input()[1] != 3) return Opening::kPlain;
     return await_record(stream, true).then([&stream] {
       const auto hello = stream.input().asChars();

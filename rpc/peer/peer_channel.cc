@@ -28,7 +28,7 @@ void fill_delivery(std::span<const paxos::Message> messages, capnp::MessageBuild
   for (unsigned i = 0; i < list.size(); ++i) fill_message(messages[i], list[i]);
 }
 
-// A ClockReply stays behind the other two: it tells the peer that they were lost (AwaitedReply).
+// A ClockReply must not overtake the other two, or the peer would think them lost (AwaitedReply).
 bool is_catch_up(const paxos::Message& message) {
   return std::holds_alternative<paxos::FetchReply>(message) ||
          std::holds_alternative<paxos::SnapshotReply>(message) ||
@@ -42,7 +42,7 @@ bool is_catch_up(const paxos::Message& message) {
 void PeerChannel::open_both_ways() {
   is_two_way_ = true;
   window_.on_sent(kEmptyDeliveryBytes);
-  tell_messages({}, boottime_now());  // with the first mark
+  tell_messages({}, boottime_now());  // carries the first mark
 }
 
 void PeerChannel::ask_to_call_back(uint64_t number) {
@@ -62,13 +62,13 @@ void PeerChannel::flush() {
   window_.advance(now);
   sort_gathered(now);
   while (has_more() && room() > 0) unsent_.size() != 0 ? send_piece(now) : send_from_queue(now);
-  // The window may have shrunk below the bytes that have no mark yet.
+  // If the window has shrunk, the bytes already sent may now need a mark.
   if (receipt_ != 0 || (is_two_way_ && window_.wants_mark(now))) tell_messages({}, now);
-  // The end of a congestion lets input through, and the caller may be in the middle of an event.
+  // Flushing a congested stream could deliver input, while the caller is in the middle of an event.
   if (!network_.stream().congested()) network_.stream().flush();
 }
 
-// Queues the gathered messages, and sends those at once that may pass the queue.
+// Queues the buffered messages, and immediately sends those that may bypass the queue.
 void PeerChannel::sort_gathered(base::Instant now) {
   for (paxos::Message& message : gathered_) {
     const bool must_wait = is_two_way_ && unsent_.size() + queue_bytes_ >= room();
@@ -83,7 +83,7 @@ void PeerChannel::sort_gathered(base::Instant now) {
 }
 
 void PeerChannel::enqueue(paxos::Message message) {
-  // A heartbeat says all that the one before it did.
+  // A heartbeat supersedes one of the same ballot at the end of the queue.
   const auto* beat = std::get_if<paxos::Heartbeat>(&message);
   auto* last = queue_.empty() ? nullptr : std::get_if<paxos::Heartbeat>(&queue_.back());
   if (beat != nullptr && last != nullptr && beat->ballot == last->ballot) {
@@ -126,8 +126,8 @@ void PeerChannel::send_from_queue(base::Instant now) {
   batch_.clear();
 }
 
-// Counter-example to keeping the order: the leader dies, and a lagging node fetches 1 MiB from the
-// next one, at 1 Mbit/s. NewLeader needs that node's vote, and no lease is renewed for 8 s.
+// Sends short messages ahead of catch-up data. Otherwise, if a lagging node fetched 1 MiB from a
+// new leader at 1 Mbit/s and NewLeader needed that node's vote, no lease would be renewed for 8 s.
 void PeerChannel::pass_catch_up(base::Instant now) {
   size_t bytes = 0;
   auto next = queue_.begin();

@@ -1,12 +1,12 @@
-// PeerChannel: the messages on one connection between two nodes, after both hellos.
+// PeerChannel: carries the messages on one connection between two nodes, after both hellos.
 //
-// Messages that don't fit the window (send_window.h) wait here, and a long one goes in pieces. They
-// keep their order, with two exceptions. Heartbeats and their replies pass all that waits, so the
-// leader confirms renewals however much else the link has to carry. And short messages pass fetches
-// and snapshots, so a lagging node votes in time.
+// Messages that don't fit the send window (send_window.h) are queued, and a large one is
+// fragmented. Order is preserved, with two exceptions. Heartbeats and their replies bypass the
+// queue, so the leader can confirm renewals however busy the link is. And short messages overtake
+// fetch and snapshot replies, so a lagging node votes in time.
 //
-// A peer of an older release sends no receipts. It gets each message whole and at once, and only on
-// a connection that this node has dialled.
+// A peer of an older release sends no receipts. Each message to it is sent whole and immediately,
+// and only on a connection that this node has opened.
 #pragma once
 
 #include <deque>
@@ -28,30 +28,30 @@ class PeerChannel {
   struct Events {
     std::function<void(base::NodeId from, paxos::Message message)> on_message;
     NoticeSink notices;
-    std::function<void(uint64_t number)> on_call_back;  // may be left out
+    std::function<void(uint64_t number)> on_call_back;  // optional
   };
-  // The network must outlive the channel. Its owner gives all that is told there to take().
+  // `network` must outlive the channel. Its owner must pass every one-way message to take().
   PeerChannel(MessageNetwork& network, base::NodeId peer, Events events)
       : network_(network), peer_(peer), events_(std::move(events)) {}
 
-  // For the side that dialled, once it has admitted a hello that says `twoWay`. The other side
-  // sends nothing before it hears of this, because its hello may yet be refused (P10).
+  // Called by the connecting side once it has accepted a hello with `twoWay`. The other side sends
+  // nothing until it learns of this, because its hello might still be rejected (P10).
   void open_both_ways();
   bool is_two_way() const { return is_two_way_; }
   bool is_silent(base::Instant now) const { return window_.is_silent(now); }
 
-  // Gathers messages until flush(). While kMaxQueuedDeliveryBytes wait, messages are dropped: Paxos
-  // tolerates loss, and a peer that does not read must not make this node grow.
+  // Buffers the message until flush(). While kMaxQueuedDeliveryBytes are queued, messages are
+  // dropped: Paxos tolerates loss, and a peer that doesn't read must not exhaust our memory.
   void send(paxos::Message message) { gathered_.push_back(std::move(message)); }
-  // To be called in every turn: a receipt may be due, or have made room.
+  // Call this in every turn: a receipt may need to be sent, or may have opened the window.
   void flush();
-  // Asks the peer, which has dialled this channel, for another connection.
+  // Asks the peer, which opened this channel, to open another connection to this node.
   void ask_to_call_back(uint64_t number);
 
-  // Throws if the connection must end.
+  // Handles an incoming message. Throws if the connection must be closed.
   void take(capnp::MessageReader& told);
-  // More has come of a message that began `interval` ago, or earlier. To be called in every turn;
-  // true once an interval at most.
+  // Returns true if a message that started arriving at least `interval` ago is incomplete but
+  // making progress. Call this in every turn. It returns true at most once per interval.
   bool gets_on_slowly(base::Instant now, base::Duration interval);
 
   struct Counts {
@@ -79,15 +79,15 @@ class PeerChannel {
 
   SendWindow window_;
   std::vector<paxos::Message> gathered_;
-  std::vector<paxos::Message> batch_;  // of one delivery; a member, so that its memory is kept
+  std::vector<paxos::Message> batch_;  // the messages of one delivery; a member to reuse its memory
   std::deque<paxos::Message> queue_;
   size_t queue_bytes_ = 0;
-  kj::Array<capnp::word> long_;          // the delivery that goes in pieces, before the queue
-  kj::ArrayPtr<const kj::byte> unsent_;  // of `long_`
+  kj::Array<capnp::word> long_;          // the delivery being sent in fragments
+  kj::ArrayPtr<const kj::byte> unsent_;  // the unsent remainder of `long_`
   bool is_long_catch_up_ = false;
 
-  uint64_t receipt_ = 0;  // that this node owes; 0: none
-  ByteQueue pieces_;      // of the delivery that is coming in
+  uint64_t receipt_ = 0;  // the mark that this node must still acknowledge; 0: none
+  ByteQueue pieces_;      // the fragments of an incoming delivery
   base::Instant report_at_ = base::kNever;
   size_t reported_bytes_ = 0;
   bool has_logged_damage_ = false;

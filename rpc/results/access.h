@@ -1,4 +1,4 @@
-// The rules of access, and the capacities that administrators set for semaphores.
+// Access rules, and the capacities that administrators set for semaphores.
 #pragma once
 
 #include <cstdint>
@@ -19,30 +19,30 @@ enum class Right {
 
 struct Rule {
   std::string who;     // alice, @billing, unix:alice, @unix:ops, cert:FINGERPRINT, or *
-  std::string prefix;  // "billing" reaches billing and billing/ledger; "" is the whole cell
+  std::string prefix;  // "billing" covers billing and billing/ledger; "" is the whole cell
   Right right = Right::none;
-  std::string by;        // the proven name that set it
+  std::string by;        // the authenticated identity that set the rule
   int64_t since_ms = 0;  // wall time
   Spare<> spare = {};
 };
 
 struct Rules {
   bool enabled = false;
-  std::vector<Rule> rules;  // by prefix, then by who
+  std::vector<Rule> rules;  // sorted by prefix, then by who
   Spare<> spare = {};
 };
 
-// The name that a client proved to the cell, unlike Owner::user, which it only says.
+// A client's authenticated identity. By contrast, Owner::user is only what the client claims.
 struct Proven {
-  std::string name = "*";  // "*": it proved none
+  std::string name = "*";  // "*": unauthenticated
   std::vector<std::string> groups = {};
-  std::string certificate = {};  // "cert:" and its SHA-256; empty without one
+  std::string certificate = {};  // "cert:" and the SHA-256 fingerprint; empty if there is none
   bool local_admin = false;      // root or the daemon's user, on a unix socket
   Spare<> spare = {};
 };
 
 struct Capacity {
-  std::string name;  // of the semaphore
+  std::string name;  // the semaphore's name
   uint32_t capacity = 0;
   std::string reason;
   std::string by;

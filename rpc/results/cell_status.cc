@@ -17,11 +17,11 @@
 namespace holdfast::rpc {
 namespace {
 
-// Of nodes that say that they belong to one cell.
+// The reports of nodes that claim to belong to the same cell.
 using Reports = std::vector<const NodeReport*>;
 
-// Which of several cells is the one that counts: where somebody leads, and then the newest, since a
-// cell that is made of another begins above all of its revisions.
+// Ranks cells to choose the main one: first by having an active leader, then by revision, since a
+// successor starts above all revisions of its predecessor.
 std::tuple<bool, uint64_t, size_t> rank_of(const Reports& reports) {
   uint64_t revision = 0;
   for (const NodeReport* report : reports) revision = std::max(revision, report->revision);
@@ -60,19 +60,19 @@ void add_silent_members(CellStatus& cell, const NodeReport& report, const Vantag
 }
 
 void add_what_others_know(NodeStatus& node, const NodeReport& report) {
-  // The leader's word counts most. A node that is cut off itself misses all the others.
+  // Prefer the leader's reason. A node that is itself cut off reports all others as unreachable.
   for (const auto& [member, why] : report.away) {
     if (member == node.id && (report.active || (node.away.empty() && is_silent(node)))) {
       node.away = why;
     }
   }
-  // A silent member's certificate is what an administrator needs to ban it.
+  // An administrator needs an unreachable member's fingerprint in order to ban it.
   for (const auto& [member, certificate] : report.certificates) {
     if (member == node.id && node.version.empty()) edit_texts(node).certificate = certificate;
   }
 }
 
-// A node that lags tells of a membership that is over.
+// A lagging node may report an outdated membership, so use the newest configuration.
 const NodeReport& with_newest_config(const Reports& reports) {
   return **std::ranges::max_element(reports, {}, &NodeReport::config_version);
 }
@@ -84,7 +84,7 @@ CellStatus table_of(const Reports& reports, const Vantage& vantage) {
     if (report->cell != 0) cell.cell = fmt::format("{:016x}", report->cell);
     cell.revision = std::max(cell.revision, report->revision);
     chosen = std::max(chosen, report->node.chosen);
-    // One node may have been asked under two names.
+    // The same node may have been queried under two addresses.
     if (find_node(cell, report->node.id) == nullptr) cell.nodes.push_back(report->node);
   }
   for (NodeStatus& node : cell.nodes) node.lag = chosen - std::min(chosen, node.applied);
@@ -92,7 +92,7 @@ CellStatus table_of(const Reports& reports, const Vantage& vantage) {
   cell.config_version = newest.config_version;
   cell.level = newest.cell_level;
   for (NodeStatus& node : cell.nodes) {
-    // A removed node may still answer, and take itself for a voter.
+    // A removed node may still respond, and believe that it is a voter.
     const auto member = std::ranges::find(newest.members, node.id, &Member::id);
     node.voter = member != newest.members.end() && member->voter;
   }
@@ -101,7 +101,7 @@ CellStatus table_of(const Reports& reports, const Vantage& vantage) {
   }
   for (NodeStatus& node : cell.nodes) {
     for (const NodeReport* report : reports) add_what_others_know(node, *report);
-    // The nodes may reach the member well, so their reason would mislead.
+    // If the client found another cell at the member's address, that overrides the nodes' reasons.
     for (const auto& [address, why] : vantage.strangers) {
       if (is_silent(node) && node.address == address) node.away = why;
     }
@@ -112,8 +112,8 @@ CellStatus table_of(const Reports& reports, const Vantage& vantage) {
 
 // -- findings -------------------------------------------------------------------------------------
 
-// Puts the findings of one cell's nodes together. One fault gives one finding, and a node is not
-// blamed for what it only witnesses.
+// Merges the findings of one cell's nodes. Each fault yields one finding, and a node is not blamed
+// for a fault that it only observes.
 class FindingMerge {
  public:
   FindingMerge(CellStatus& cell, Reports reports, const Vantage& vantage)
@@ -177,7 +177,7 @@ class FindingMerge {
              error.second.find(kFullNodeRefusal) != std::string::npos;
     });
   }
-  // A node that hears nothing may be cut off. If the others' hosts refuse, their daemons are down.
+  // The querying node may itself be cut off, so it counts only refused connections as down.
   bool is_majority_away() const {
     if (vantage_.asker == 0) return answering_voters() < quorum();
     const auto may_be_up = [](const NodeStatus& node) {
@@ -222,7 +222,7 @@ class FindingMerge {
 
   void add_said(uint64_t by, Finding finding) {
     const std::string& code = finding.code;
-    if (code == "no_redundancy") return;  // run() adds it for all nodes
+    if (code == "no_redundancy") return;  // run() adds it once for the whole cell
     if (code == "node_moved" && is_unreachable(finding.node)) return;  // see add_silent()
     if (code == "lagging" && finding.node != by) return add_lag_seen_by_leader(finding);
     if (code == "no_leader" && has(code, 0)) return;
@@ -253,11 +253,11 @@ class FindingMerge {
   void add_silent(const NodeStatus& node) {
     const bool is_missed = std::ranges::any_of(
         reports_, [&node](const NodeReport* report) { return misses(*report, node.id); });
-    // The node that asked can't reach it, and another one can: only a link is broken.
+    // If the querying node can't reach this node but another one can, only a link is broken.
     if (vantage_.asker != 0 && is_missed && is_heard(node.id)) return;
     unreliable_.insert(node.id);
     if (!explained_.insert(node.id).second) return;
-    // A node that is cut off can't tell whether the others are well.
+    // A querying node that is cut off can't tell whether the others are healthy.
     if (vantage_.asker != 0 && !has_leader_ && answering_voters() < quorum() &&
         !is_majority_away()) {
       return;
@@ -286,7 +286,7 @@ class FindingMerge {
 
   void add_link(uint64_t from, const NodeFinding& link) {
     const NodeReport* other = report_of(link.peer);
-    // A node that is down, or cut off from all, has a finding of its own.
+    // A peer that is down, or cut off from all nodes, already has its own finding.
     const bool is_cut_off = other != nullptr && other->leader == 0 && other->heard.empty();
     if (explained_.contains(link.peer) || is_cut_off) return;
     if (find_node(cell_, link.peer) == nullptr) return;
@@ -297,10 +297,10 @@ class FindingMerge {
   CellStatus& cell_;
   Reports reports_;
   const Vantage& vantage_;
-  bool has_leader_ = false;                             // some node knows one
-  std::vector<std::pair<uint64_t, NodeFinding>> said_;  // with the node that says it
-  std::set<uint64_t> unreliable_;                       // the cell can't count on their votes
-  std::set<uint64_t> explained_;                        // their broken links need no finding
+  bool has_leader_ = false;                             // some node knows of a leader
+  std::vector<std::pair<uint64_t, NodeFinding>> said_;  // each with the ID of the reporting node
+  std::set<uint64_t> unreliable_;                       // nodes whose votes can't be relied on
+  std::set<uint64_t> explained_;                        // nodes whose broken links need no finding
   BrokenLinks links_;
 };
 
@@ -327,13 +327,13 @@ CellStatus one_cell(const Reports& reports, const Vantage& vantage, const std::s
 
 CellStatus cell_status(const Reports& reports, const Vantage& vantage) {
   std::map<uint64_t, Reports> cells;
-  // Of the nodes that say the same, the leader speaks, or else the lowest id.
+  // If several nodes report the same finding, use the leader's, or else that of the lowest ID.
   Reports ordered = reports;
   std::ranges::stable_sort(ordered, {}, [](const NodeReport* report) {
     return std::pair(!report->active, report->node.id);
   });
   for (const NodeReport* report : ordered) cells[report->cell].push_back(report);
-  // Nodes without a cell, which are being founded or join one, are shown with the first.
+  // Nodes that are still bootstrapping or joining have no cell, and are listed with the main one.
   Reports homeless;
   if (cells.size() > 1 && cells.contains(0)) homeless = std::move(cells.extract(0).mapped());
   std::vector<Reports> by_rank;

@@ -9,7 +9,7 @@
 
 namespace holdfast::rpc {
 
-// locate() stores it behind its Location, where later_fields<Endpoints>() finds it.
+// locate() stores this in its Location's `spare.more`. Read it with later_fields<Endpoints>().
 struct Endpoints {
   std::vector<std::string> addresses;  // HOST:PORT or unix:PATH
   std::optional<base::CellId> cell;    // from the item cell:ID

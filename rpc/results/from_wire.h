@@ -1,5 +1,5 @@
-// What nodes tell about locks, leases, keys and themselves, from the wire into the plain structs of
-// results.h. The library hands them to programs, and the HTTP API writes them as JSON.
+// Converts the nodes' responses about locks, leases, keys and status from the wire format into the
+// plain structs of results.h. The library returns these, and the HTTP API writes them as JSON.
 #pragma once
 
 #include <string>
@@ -17,11 +17,11 @@ LockInfo lock_info(wire::LockInfo::Reader from);
 LeaseInfo lease_info(wire::LeaseInfo::Reader from);
 Event event_info(wire::Event::Reader from);
 Why why_info(wire::Cell::WhyResults::Reader from, std::string name);
-// PolicyInfo::kind says which of the first two a policy is.
+// PolicyInfo::kind tells whether to use drain_info() or quota_info().
 Drain drain_info(wire::PolicyInfo::Reader reader);
 Quota quota_info(wire::PolicyInfo::Reader reader);
 Capacity capacity_info(wire::PolicyInfo::Reader reader);
-// Its node lacks `voter`, `lag` and `away`, which follow from what all nodes tell.
+// Leaves the node's `voter`, `lag` and `away` unset. cell_status() derives them from all reports.
 NodeReport node_report(wire::NodeStatus::Reader from);
 Identity identity_info(wire::Cell::WhoamiResults::Reader from);
 

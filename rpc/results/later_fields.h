@@ -1,5 +1,5 @@
-// The texts and lists that public results gained after their layout was fixed. They live behind
-// `spare.more` (spare.h). The wire sets them, and functions of holdfast.h read them.
+// Strings and lists that were added to public result types after their layout was frozen. They are
+// stored in `spare.more` (spare.h) when a response is decoded, and read by functions in holdfast.h.
 #pragma once
 
 #include <memory>
@@ -11,17 +11,17 @@
 
 namespace holdfast::rpc {
 
-// Behind a Holder or an Event.
+// The added fields of a Holder or an Event.
 struct HoldLists {
   std::vector<uint32_t> permit_numbers;
 };
-// Behind a NodeStatus.
+// The added fields of a NodeStatus.
 struct NodeTexts {
   Protection protection;
   std::string timer_trouble;
   std::string certificate;
 };
-// Behind a CellStatus.
+// The added fields of a CellStatus.
 struct CellLists {
   std::vector<Finding> findings;
 };
@@ -37,7 +37,7 @@ void set_permit_numbers(HolderOrEvent& result, std::vector<uint32_t> numbers) {
   result.spare.more = std::make_shared<HoldLists>(HoldLists{std::move(numbers)});
 }
 
-// Copies of `node` keep the texts that they have. The reference is good until the next call.
+// Copy-on-write: copies of `node` are unaffected. The reference is valid until the next call.
 inline NodeTexts& edit_texts(NodeStatus& node) {
   const auto texts = std::make_shared<NodeTexts>(later_fields<NodeTexts>(node));
   node.spare.more = texts;

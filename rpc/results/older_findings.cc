@@ -7,7 +7,7 @@
 namespace holdfast::rpc {
 namespace {
 
-// A text of an older release, and the finding that it stands for. The first that matches counts.
+// Maps a substring of an older release's message to a finding. The first match wins.
 struct OlderText {
   const char* words;
   const char* code;
@@ -32,7 +32,7 @@ class OlderFindings {
     const std::string advice = fmt::format("See {} in docs/troubles.md.", code);
     return found.emplace_back(NodeFinding{{code, grade, 0, std::move(message), advice}});
   }
-  // `text` follows the node's name.
+  // Adds a finding whose message is "node N" followed by `text`.
   NodeFinding& of_node(const char* code, const char* grade, const std::string& text) {
     NodeFinding& added = of_cell(code, grade, finding_subject(node_) + text);
     added.finding.node = node_;

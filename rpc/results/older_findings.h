@@ -1,4 +1,4 @@
-// The findings of a node whose release reports none, derived from the texts that it does report.
+// Derives findings from the status messages of a node whose release doesn't report findings.
 #pragma once
 
 #include <vector>

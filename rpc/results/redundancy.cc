@@ -11,7 +11,7 @@ namespace holdfast::rpc {
 
 size_t voters_to_spare(const std::set<uint64_t>& fit, const BrokenLinks& broken, size_t voters) {
   const size_t quorum = voters / 2 + 1;
-  // The search is exponential, and the members come from the wire.
+  // Limit the size, because the search is exponential and the member list comes from the network.
   if (fit.size() <= quorum || fit.size() > base::kMaxCellVoters) return 0;
   const auto without = [&](uint64_t node) {
     std::set<uint64_t> others = fit;

@@ -1,4 +1,4 @@
-// How many voters a cell can lose. The leader's gauge and the merged status both count with this.
+// How many more voters a cell can lose. Both the leader's metric and the merged status use this.
 #pragma once
 
 #include <cstddef>
@@ -14,10 +14,10 @@ namespace holdfast::rpc {
 
 using BrokenLinks = std::set<std::pair<uint64_t, uint64_t>>;
 
-// The size of the largest group of `fit` voters without a broken link among them, less a quorum.
+// How far the largest group of healthy (`fit`) voters without a broken link exceeds a quorum.
 size_t voters_to_spare(const std::set<uint64_t>& fit, const BrokenLinks& broken, size_t voters);
 
-// The finding of a cell that has several members, and too few voters to survive a failure.
+// Returns a finding if the cell has several members, but too few voters to survive a failure.
 std::optional<Finding> lack_of_redundancy(const std::vector<Member>& members);
 
 }  // namespace holdfast::rpc

@@ -1,5 +1,5 @@
-// Room at the end of options and results, so that they can grow while compiled programs keep
-// working. Programs never use it. docs/internals/library.md tells how a release adds a field.
+// Reserved space at the end of option and result structs, so that they can grow without breaking
+// the ABI. Programs must not use it. docs/internals/library.md explains how to add a field.
 #pragma once
 
 #include <array>
@@ -11,12 +11,12 @@ namespace holdfast {
 
 template <size_t kWords = 8>
 struct Spare {
-  // A later number takes the place of the first word. An older program sets it to zero.
+  // A new numeric field replaces the first word. An older program sets it to zero.
   std::array<uint64_t, kWords> words = {};
-  // Later texts, lists and callbacks. An older program copies and frees them without knowing them.
+  // Holds new strings, lists and callbacks. An older program copies and frees them opaquely.
   std::shared_ptr<const void> more = {};
 
-  // A program compares only the fields that it knows.
+  // Always equal, so that a program compares only the fields that it knows.
   bool operator==(const Spare&) const { return true; }
 };
 

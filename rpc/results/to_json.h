@@ -13,8 +13,8 @@
 
 namespace holdfast::rpc {
 
-// Each writes fields into an object that the caller has begun, and may add to.
-// `estimates`: for each waiter, how much longer it will wait.
+// Each overload writes fields into an object that the caller has opened, and may add to.
+// `estimates` has the estimated remaining wait of each waiter.
 void write_fields(JsonWriter& out, const LockInfo& lock,
                   const std::vector<std::optional<milliseconds>>& estimates = {});
 void write_fields(JsonWriter& out, const LeaseInfo& lease);
@@ -28,7 +28,7 @@ void write_fields(JsonWriter& out, const Quota& quota);
 void write_fields(JsonWriter& out, const Capacity& capacity);
 void write_fields(JsonWriter& out, const Identity& identity);
 void write_fields(JsonWriter& out, const CellStatus& status);
-// The same status, as `lockctl members` shows it.
+// Writes the status in the form that `lockctl members` shows.
 void write_members(JsonWriter& out, const CellStatus& status);
 
 template <class Result>
@@ -37,17 +37,17 @@ void write_object(JsonWriter& out, JsonName name, const Result& result) {
   out.end_object();
 }
 
-// The field "value" if the bytes are text, else "valueBase64".
+// Writes the field "value" if the bytes are valid UTF-8, and "valueBase64" otherwise.
 void write_value(JsonWriter& out, const std::string& value);
-// Nothing for the hold of a lock, which has no numbers.
+// Writes the field "permitNumbers", or nothing if `numbers` is empty.
 void write_permit_numbers(JsonWriter& out, const std::vector<uint32_t>& numbers);
-// The field "holds": [{"lock":...,"token":...}].
+// Writes the field "holds": [{"lock":...,"token":...}].
 void write_holds(JsonWriter& out, const std::vector<std::pair<std::string, uint64_t>>& holds);
-// The field "error": {"code":...,"message":...}, and a field in it for each detail.
+// Writes the field "error": {"code":...,"message":...}, with one more field for each detail.
 void write_error(JsonWriter& out, std::string_view code, std::string_view message,
                  const std::vector<std::pair<std::string, std::string>>& detail);
 
-std::string hex_digits(uint64_t number);  // 16 of them
+std::string hex_digits(uint64_t number);  // zero-padded to 16 digits
 // The active leader's id, 0 if there is none.
 uint64_t leader_of(const CellStatus& status);
 

@@ -21,7 +21,7 @@
 namespace holdfast::rpc {
 namespace {
 
-// In UTF-8, and with their NUL bytes. One that can't be decoded is empty.
+// Returns the fields of one kind in UTF-8, keeping any NUL bytes. An undecodable field is empty.
 std::vector<std::string> name_fields(const X509_NAME* name, int kind) {
   std::vector<std::string> fields;
   for (int at = -1; (at = X509_NAME_get_index_by_NID(name, kind, at)) >= 0;) {
@@ -34,7 +34,7 @@ std::vector<std::string> name_fields(const X509_NAME* name, int kind) {
   return fields;
 }
 
-// The values of one kind among the alternative names, in their order.
+// Returns the subject alternative names of one kind, in order.
 std::vector<std::string> alternative_names_of(X509& certificate, int wanted) {
   const Owned<GENERAL_NAMES, GENERAL_NAMES_free> names(static_cast<GENERAL_NAMES*>(
       X509_get_ext_d2i(&certificate, NID_subject_alt_name, nullptr, nullptr)));
@@ -64,7 +64,7 @@ struct ProvenName {
   std::string name, fault;
 };
 
-// A1: the CN; without one the first URI, else the first DNS name.
+// A1: the identity is the CN, or else the first URI, or else the first DNS name.
 ProvenName proven_name(X509& certificate) {
   const auto names = name_fields(X509_get_subject_name(&certificate), NID_commonName);
   if (names.size() == 1) {
@@ -105,7 +105,7 @@ std::string fingerprint_of(X509& certificate) {
 
 using Signature = std::vector<unsigned char>;
 
-// ECDSA takes (r, n - s) wherever it takes (r, s). The number n is the order of the signer's curve.
+// If (r, s) is a valid ECDSA signature, so is (r, n - s). n is the order of the signer's curve.
 std::vector<Signature> other_ecdsa_signatures(const Signature& signature, const EVP_PKEY& signer) {
   const unsigned char* next = signature.data();
   const Owned<ECDSA_SIG, ECDSA_SIG_free> pair(
@@ -121,7 +121,7 @@ std::vector<Signature> other_ecdsa_signatures(const Signature& signature, const 
   return {other};
 }
 
-// OpenSSL takes an RSA-PSS signature with or without its leading zero bytes.
+// OpenSSL accepts an RSA-PSS signature with or without its leading zero bytes.
 std::vector<Signature> other_pss_signatures(const Signature& signature, const EVP_PKEY& signer) {
   std::vector<Signature> others;
   Signature form(std::ranges::find_if(signature, std::identity()), signature.end());
@@ -131,7 +131,7 @@ std::vector<Signature> other_pss_signatures(const Signature& signature, const EV
   return others;
 }
 
-// Never 0, which means "never" in a proof.
+// Returns at least 1, because 0 means "never expires" in a Proof.
 int64_t unix_ms_of(const ASN1_TIME* time) {
   std::tm parts{};
   if (ASN1_TIME_to_tm(time, &parts) != 1) return 1;
@@ -165,7 +165,7 @@ OwnedBio open_pem(const std::string& path, bool is_secret, std::string_view waiv
   throw TlsFileError(fmt::format("{}: {}", path, std::strerror(error)));
 }
 
-// OpenSSL would ask on the terminal.
+// Without this callback, OpenSSL would prompt for a passphrase on the terminal.
 int no_passphrase(char*, int, int, void*) {
   return -1;
 }
@@ -221,8 +221,8 @@ std::vector<std::string> other_fingerprints(X509& certificate, X509& issuer) {
   } else if (EVP_PKEY_is_a(signer, "EC") == 1 || EVP_PKEY_is_a(signer, "SM2") == 1) {
     others = other_ecdsa_signatures(signature, *signer);
   }
-  // The signature is changed in place and put back: a copy of a certificate costs more than a
-  // handshake's signature does.
+  // Modify the signature in place and then restore it, because copying a certificate costs more
+  // than signing a handshake.
   auto* in_place = const_cast<ASN1_BIT_STRING*>(bits);
   std::vector<std::string> fingerprints;
   for (const Signature& other : others) {
@@ -262,7 +262,7 @@ bool covers_host(X509& certificate, const std::string& host) {
   const int as_address = X509_check_ip_asc(&certificate, number.c_str(), 0);
   if (as_address >= 0) return as_address == 1;
   const size_t size = host.size() - (host.ends_with('.') ? 1 : 0);
-  // The CN is a name of ours, never a host.
+  // The CN is a Holdfast identity, and must never be matched as a host name.
   return X509_check_host(&certificate, host.c_str(), size, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT,
                          nullptr) == 1;
 }
@@ -313,11 +313,11 @@ std::string fault_of_key(EVP_PKEY& key) {
 }
 
 bool looks_like_key_text(std::string_view value) {
-  // The third is "-----BEGIN" in base64, as the secrets of Kubernetes have it.
+  // The third marker is "-----BEGIN" in base64, as it appears in a Kubernetes secret.
   for (const std::string_view sign : {"-----BEGIN", "PRIVATE KEY", "LS0tLS1CRUdJT", "\n"}) {
     if (value.find(sign) != value.npos) return true;
   }
-  // A whole line of PEM in base64: of a DER sequence, or of a file with dashes anywhere in it.
+  // Look for a full line of base64 that starts like a DER sequence, or like encoded PEM dashes.
   constexpr size_t kPemLineBytes = 64;
   constexpr std::string_view kBase64 =
       "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/= ";
@@ -338,7 +338,7 @@ std::string issuer_of(X509& certificate) {
 
 int64_t expiry_notice_ms(int64_t begins_ms, int64_t ends_ms) {
   constexpr int64_t kLongestMs = int64_t{30} * 24 * 3600 * 1000;
-  // Tools that renew certificates do so when a third is left.
+  // Warn only in the last quarter, because renewal tools act when a third of the lifetime is left.
   return ends_ms - std::min(kLongestMs, (ends_ms - begins_ms) / 4);
 }
 

@@ -15,7 +15,7 @@
 namespace holdfast::rpc {
 namespace {
 
-// A11: a machine whose clock is a day behind takes a new certificate at once.
+// A11: backdating lets a machine whose clock is a day behind accept a new certificate at once.
 constexpr int kBackdatedDays = 2;
 constexpr int kSerialBits = 127;
 
@@ -101,7 +101,7 @@ Issued issue(const Subject& subject, const Issued* ca) {
        X509_set_issuer_name(certificate, X509_get_subject_name(signer.certificate.get())) == 1 &&
        X509_set_pubkey(certificate, made.key.get()) == 1);
   add_purpose(certificate, signer.certificate.get(), subject);
-  // Without a digest OpenSSL takes the one that suits the CA's key.
+  // With a null digest, OpenSSL chooses one that suits the CA's key.
   must(X509_sign(certificate, signer.key.get(), nullptr) > 0);
   return made;
 }

@@ -1,4 +1,4 @@
-// Making keys and certificates, and writing them to files: for `lockctl cert`, and for tests.
+// Creates keys and certificates, and writes them to files, for `lockctl cert` and for tests.
 #pragma once
 
 #include <cstdint>
@@ -22,13 +22,13 @@ struct Subject {
   uint64_t days = 0;
 };
 
-// A new key and its certificate. Without a `ca` it signs itself. Throws TlsFileError.
+// Creates a key and its certificate, which is self-signed if `ca` is null. Throws TlsFileError.
 Issued issue(const Subject& subject, const Issued* ca);
 
-// Writes STEM.key, which only its owner may read, and STEM.crt. Each replaces a file of its name in
-// one step. Throws TlsFileError.
+// Writes STEM.key, which only its owner may read, and STEM.crt. Each file is replaced atomically.
+// Throws TlsFileError.
 void save(const Issued& issued, const std::string& stem);
-// The same for a certificate without its key.
+// Atomically writes a certificate without its key. Throws TlsFileError.
 void save_certificate(X509& certificate, const std::string& path);
 
 }  // namespace holdfast::rpc

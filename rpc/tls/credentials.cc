@@ -32,7 +32,7 @@ std::shared_ptr<SSL_CTX> new_openssl_context() {
       SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384:P-521") != 1) {
     throw TlsFileError("OpenSSL offers no TLS 1.3: " + take_openssl_error());
   }
-  // No resumption: every connection shows its certificate, and the CAs of today judge it.
+  // Disable resumption, so that every connection's certificate is verified against the current CAs.
   SSL_CTX_set_num_tickets(context, 0);
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
@@ -50,7 +50,7 @@ void use_certificate(SSL_CTX* context, const TlsFiles& files) {
                            : "the environment variable HOLDFAST_KEY_MAY_BE_READABLE=true "
                              "(or lockctl's --key-may-be-readable)";
   const OwnedKey key = read_private_key(files.key, files.key_may_be_readable, waiver);
-  // OpenSSL would leave the certificate out without a word, and the client would be `*`.
+  // OpenSSL would silently omit the certificate, and the client would be unauthenticated.
   if (const std::string fault = fault_of_key(*key); !fault.empty()) {
     throw TlsFileError(fmt::format("{} {}", files.key, fault));
   }
@@ -74,7 +74,7 @@ int pass_over_dates(int is_good, X509_STORE_CTX* check) {
 
 using Lifetimes = decltype(TlsContext::lifetimes);
 
-// Judges the node's certificate as the other side will.
+// Verifies the node's own certificate in the same way as the other side will.
 Lifetimes check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) {
   STACK_OF(X509)* between = nullptr;
   SSL_CTX_get0_chain_certs(context, &between);
@@ -102,8 +102,8 @@ Lifetimes check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) 
   return lifetimes;
 }
 
-// Tells a client of ours that a node answers. Other clients, such as those of HTTP, get no
-// protocol.
+// The ALPN callback. Selecting the protocol tells a Holdfast client that this server is a node.
+// Other clients, such as HTTP clients, get no protocol.
 int select_client_protocol(SSL*, const unsigned char** chosen, unsigned char* chosen_size,
                            const unsigned char* offered, unsigned offered_size, void*) {
   const std::string_view list(reinterpret_cast<const char*>(offered), offered_size);
@@ -187,7 +187,7 @@ const TlsContext& Credentials::current() {
 const TlsContext& Credentials::look() {
   looked_at_ = boottime_now();
   const Stamps found = stamps();
-  // A fault may pass by itself: the process may have been out of descriptors.
+  // Retry a failed load even with unchanged files: the process may have been out of descriptors.
   if (found == loaded_ && fault_.empty()) return context_;
   loaded_ = found;
   try {

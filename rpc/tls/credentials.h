@@ -1,7 +1,7 @@
-// The CA, certificate and key of a node or a client, as their files have them now.
+// The CA, certificate and key of a node or a client, reloaded when their files change.
 //
-// The files may be replaced at any time. A set that doesn't fit together is not used: the last good
-// one stays. Not thread-safe, but a TlsContext is.
+// The files may be replaced at any time. If the new ones are invalid or don't match, the last valid
+// set stays in use. Credentials is not thread-safe, but a TlsContext is.
 #pragma once
 
 #include <array>
@@ -18,23 +18,23 @@ struct ssl_ctx_st;
 namespace holdfast::rpc {
 
 struct TlsFiles {
-  std::string cacert;     // one certificate or several
-  std::string cert, key;  // a client may have none
+  std::string cacert;     // one or more CA certificates
+  std::string cert, key;  // optional for a client
   bool is_of_node = false;
-  std::string host;                          // that a node's certificate must cover; empty: none
-  std::vector<std::string> node_names = {};  // of a node's cell; empty: kNodeName
+  std::string host;                          // a node's certificate must cover it, if set
+  std::vector<std::string> node_names = {};  // the setting node-names; empty: kNodeName
   bool key_may_be_readable = false;
 
   auto operator<=>(const TlsFiles&) const = default;
 };
 
-// One good set of files, ready for handshakes.
+// A validated set of TLS files, loaded and ready for handshakes.
 struct TlsContext {
   std::shared_ptr<ssl_ctx_st> openssl;
-  int64_t expires_ms = 0;  // when the own certificate ends, or a node's CA if that is earlier
-  std::string name = {}, certificate = {};   // that the own certificate proves, and its fingerprint
-  std::vector<std::string> node_names = {};  // empty: this side is a client, which isn't told them
-  // Of a node's certificate and each CA above it: when it begins and ends, in unix ms.
+  int64_t expires_ms = 0;  // when this side's certificate expires, or a node's CA if earlier
+  std::string name = {}, certificate = {};   // this side's identity and fingerprint
+  std::vector<std::string> node_names = {};  // empty for a client, which doesn't know them
+  // The validity periods of a node's certificate and of each CA in its chain, in unix ms.
   std::vector<std::pair<int64_t, int64_t>> lifetimes = {};
 };
 
@@ -43,13 +43,13 @@ class Credentials {
   // Throws TlsFileError (certificate.h).
   explicit Credentials(TlsFiles files);
 
-  // Looks at the files first, at most once a second.
+  // Returns the context, after checking the files for changes at most once a second.
   const TlsContext& current();
-  // The same, but it looks now.
+  // Like current(), but always checks the files.
   const TlsContext& look();
-  // The files are the ones in use, just now.
+  // Whether the files on disk are, at this moment, the ones in use.
   bool is_as_loaded() const { return fault_.empty() && stamps() == loaded_; }
-  // Why the files are not what is in use; empty: they are.
+  // Why the last reload failed, or "" if it succeeded.
   const std::string& fault() const { return fault_; }
 
  private:

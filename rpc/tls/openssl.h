@@ -1,4 +1,4 @@
-// Owners of OpenSSL's objects, and its errors as text.
+// Smart pointers for OpenSSL objects, and OpenSSL errors as text.
 #pragma once
 
 #include <openssl/err.h>
@@ -24,7 +24,7 @@ using OwnedBio = Owned<BIO, BIO_free>;
 using OwnedKey = Owned<EVP_PKEY, EVP_PKEY_free>;
 using OwnedX509 = Owned<X509, X509_free>;
 
-// The reason of this thread's last error. Forgets all its errors.
+// Returns the reason for this thread's last OpenSSL error, and clears the thread's error queue.
 inline std::string take_openssl_error() {
   const char* reason = ERR_reason_error_string(ERR_peek_last_error());
   ERR_clear_error();

@@ -18,15 +18,15 @@ void wait_for_openssl_users() {
 }
 
 #if OPENSSL_VERSION_MAJOR >= 4
-// OpenSSL 4 has no exit handlers. It frees itself in its library's destructor, if the program has
-// asked for that. With this priority we run before it, and after this library's global objects.
+// OpenSSL 4 has no exit handlers. It cleans up in its library's destructor, if the program has
+// asked for that. This priority runs us before that, but after this library's global destructors.
 [[gnu::destructor(101)]] void leave_openssl() {
   wait_for_openssl_users();
 }
 #endif
 
 void watch_openssl() {
-  // If this is the first use in the process, there will be no cleanup at all.
+  // If this is the process's first use of OpenSSL, NO_ATEXIT disables the cleanup entirely.
   if (OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr) != 1) {
     openssl_is_gone = true;
     return;
@@ -34,7 +34,7 @@ void watch_openssl() {
 #if OPENSSL_VERSION_MAJOR < 4
   OPENSSL_atexit(wait_for_openssl_users);
 #endif
-  // A child has none of the threads that were counted.
+  // A forked child has none of the threads that were counted.
   pthread_atfork(nullptr, nullptr, [] { openssl_users = 0; });
 }
 

@@ -1,12 +1,12 @@
-// Keeps the threads of this library out of OpenSSL once the process has begun to free it.
+// Stops this library's threads from calling OpenSSL once the process has begun to shut it down.
 //
-// A program that used OpenSSL before this library did has OPENSSL_cleanup() among its exit
-// handlers. That runs while a client's thread may still renew leases.
+// If a program initialized OpenSSL before this library did, OPENSSL_cleanup() is one of its exit
+// handlers. It can then run while a client's thread is still renewing leases.
 #pragma once
 
 namespace holdfast::rpc {
 
-// OPENSSL_cleanup() waits while one of these lives.
+// A guard: OPENSSL_cleanup() blocks while any OpensslUse exists.
 class OpensslUse {
  public:
   OpensslUse();
@@ -14,7 +14,7 @@ class OpensslUse {
   OpensslUse(const OpensslUse&) = delete;
   OpensslUse& operator=(const OpensslUse&) = delete;
 
-  // False: OpenSSL is gone. Call nothing of it, and don't free its objects.
+  // If false, OpenSSL has been shut down. Don't call it, not even to free its objects.
   explicit operator bool() const { return is_allowed_; }
 
  private:

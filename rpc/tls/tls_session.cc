@@ -65,7 +65,7 @@ void TlsSession::prepare_hello() {
   const std::string list = protocol_list(role_ == Role::kPeer ? kPeerProtocol : kClientProtocol);
   SSL_set_alpn_protos(ssl_, reinterpret_cast<const unsigned char*>(list.data()),
                       static_cast<unsigned>(list.size()));
-  // RFC 6066: SNI has neither an IP address nor a final dot.
+  // RFC 6066: SNI must not be an IP address, or end with a dot.
   if (host_.empty() || host_.find_first_of(":/") != host_.npos) return;
   if (numeric({Address::Kind::kTcp, host_, 0})) return;
   std::string name = host_.substr(0, host_.size() - (host_.ends_with('.') ? 1 : 0));
@@ -91,10 +91,10 @@ int TlsSession::write_output(BIO* bio, const char* from, int size) {
   return size;
 }
 
-// OpenSSL calls this for every fault of the chain, and goes on if it returns 1.
+// OpenSSL's verify callback. It sees every error in the chain, and returns 1 to continue.
 int TlsSession::note_fault(int is_good, X509_STORE_CTX* check) {
   const int error = X509_STORE_CTX_get_error(check);
-  // A11: dates are no reason to end a handshake. judge_other_side() reads them.
+  // A11: validity dates don't abort the handshake. judge_other_side() checks them.
   if (is_good != 0 || error == X509_V_ERR_CERT_HAS_EXPIRED ||
       error == X509_V_ERR_CERT_NOT_YET_VALID) {
     return 1;
@@ -137,7 +137,7 @@ size_t TlsSession::shake(Bytes input, ByteQueue& output) {
 
 void TlsSession::judge_other_side() {
   X509* shown = SSL_get0_peer_certificate(ssl_);
-  if (shown == nullptr && is_server()) return;  // it is `*`
+  if (shown == nullptr && is_server()) return;  // an unauthenticated client
   const auto refuse = [this](const std::string& why) {
     proof_.refusal =
         fmt::format("the {}certificate is refused: {}", is_server() ? "" : "node's ", why);
@@ -160,8 +160,8 @@ void TlsSession::judge_other_side() {
     return refuse(why);
   }
   const bool is_node = !is_server() || std::ranges::count(node_names_, name) != 0;
-  // A11 is for certificates that are known to be a node's. A client knows only the default name:
-  // another one may be that of a web server, whose key was thrown away when it expired.
+  // A11 ignores dates only for a certificate known to be a node's. A client knows only the default
+  // name: any other may belong to a web server whose key was discarded when it expired.
   const bool has_dates = node_names_.empty() && !is_server() ? name != kNodeName : !is_node;
   const int64_t now_ms = system_time_ms();
   if (has_dates && now_ms < read.begins_ms) {
@@ -180,7 +180,7 @@ void TlsSession::judge_other_side() {
   proof_.notice_ms = notice_ms;
   proof_.has_node_name = is_node;
   proof_.ends_with_ca = read.expires_ms < own.expires_ms;
-  // A certificate that cacert itself lists is trusted in that form only.
+  // A certificate that is itself listed in cacert is trusted only in that exact encoding.
   if (node_names_.empty() || sk_X509_num(chain) < 2) return;
   for (std::string& form : other_fingerprints(*shown, *sk_X509_value(chain, 1))) {
     proof_.principal.groups.push_back(std::move(form));
@@ -196,7 +196,7 @@ std::string TlsSession::refuse_server(const std::string& name) const {
   const unsigned char* selected = nullptr;
   unsigned selected_size = 0;
   SSL_get0_alpn_selected(ssl_, &selected, &selected_size);
-  // Nodes of older releases select no protocol, and have only the one name.
+  // Nodes of older releases select no protocol, and are always named kNodeName.
   if (name != kNodeName && (selected_size == 0 || host_.empty())) {
     return fmt::format("its CN is {}, not {}, and the server doesn't answer as a Holdfast node",
                        name, kNodeName);
@@ -210,7 +210,7 @@ void TlsSession::decrypt(Bytes input, ByteQueue& plain, ByteQueue& output) {
   if (!use) return fail(kOpensslIsGone);
   input_ = input;
   output_ = &output;
-  unsigned char record[SSL3_RT_MAX_PLAIN_LENGTH];  // takes any record whole
+  unsigned char record[SSL3_RT_MAX_PLAIN_LENGTH];  // large enough for any record
   while (state_ == State::kOpen && !input_.empty()) {
     size_t count = 0;
     if (SSL_read_ex(ssl_, record, sizeof record, &count) == 1) {

@@ -1,5 +1,5 @@
-// One side of one TLS connection, between buffers in memory: it knows no socket and no loop.
-// Any thread may use it, one at a time.
+// One side of a TLS connection. It works on memory buffers, without a socket or an event loop. Any
+// thread may use it, but only one at a time.
 #pragma once
 
 #include <cstddef>
@@ -20,14 +20,14 @@ struct x509_store_ctx_st;
 
 namespace holdfast::rpc {
 
-// A node offers this protocol (ALPN) when it dials for a link. That proves nothing, but lets its
-// handshake pass those of clients.
+// The ALPN protocol that a node offers for a peer link. It doesn't authenticate the node, but gives
+// its handshake priority over those of clients.
 inline constexpr std::string_view kPeerProtocol = "holdfast-peer";
-// A client offers this one, and a node selects it. A client isn't told the names of nodes, so this
-// keeps it from taking another server of the same host and CA for one.
+// The ALPN protocol that a client offers and a node selects. A client doesn't know node-names, so
+// this keeps it from mistaking another server with the same host and CA for a node.
 inline constexpr std::string_view kClientProtocol = "holdfast";
 
-// One protocol, as a hello lists it.
+// Encodes one protocol as an ALPN list.
 inline std::string protocol_list(std::string_view protocol) {
   return static_cast<char>(protocol.size()) + std::string(protocol);
 }
@@ -42,16 +42,16 @@ class TlsSession {
   };
   enum class State : uint8_t { kShaking, kOpen, kClosed, kFailed };
 
-  // The hello names `host`, the one that was dialled (SNI). A client also checks that the server's
-  // certificate is for that host. A node checks the certificate's name instead.
+  // `host` is sent as the SNI. A client also checks that the server's certificate covers that host,
+  // whereas a node checks the certificate's name against node-names.
   TlsSession(const TlsContext& context, Role role, std::string host = {});
   ~TlsSession();
   TlsSession(const TlsSession&) = delete;
   TlsSession& operator=(const TlsSession&) = delete;
 
-  // Takes the handshake as far as `input` allows. Returns how much of the input belongs to it.
+  // Advances the handshake as far as `input` allows. Returns the number of input bytes consumed.
   size_t shake(Bytes input, ByteQueue& output);
-  // These two need an open session. Reading may cause output: the protocol has answers of its own.
+  // decrypt() and encrypt() need an open session. Decrypting may produce output, such as alerts.
   void decrypt(Bytes input, ByteQueue& plain, ByteQueue& output);
   void encrypt(Bytes plain, ByteQueue& output);
   void close(ByteQueue& output);
@@ -59,8 +59,9 @@ class TlsSession {
   bool is_server() const { return role_ == Role::kServer; }
   State state() const { return state_; }
   const std::string& failure() const { return failure_; }  // when kFailed
-  // Of the other side, once it is open. A server opens whatever the client's certificate is, so
-  // that it can refuse in words: a client of TLS 1.3 has finished before it is judged.
+  // The other side's proof, once the session is open. A server completes the handshake with any
+  // client certificate, so that it can send a readable error: a TLS 1.3 client finishes before it
+  // is verified.
   const Proof& proof() const { return proof_; }
 
  private:
@@ -69,7 +70,7 @@ class TlsSession {
   static int note_fault(int is_good, x509_store_ctx_st* check);
   void prepare_hello();
   void judge_other_side();
-  // Why the server with this name is not the node that was dialled; empty: it is.
+  // Returns why the server with this certificate name is not the expected node, or "" if it is.
   std::string refuse_server(const std::string& name) const;
   void fail(std::string why);
 
@@ -77,11 +78,11 @@ class TlsSession {
   const Role role_;
   State state_ = State::kShaking;
   bool is_starved_ = false;  // OpenSSL has asked for more than `input_`
-  Bytes input_;              // these two during a call
+  Bytes input_;              // input_ and output_ are valid only during a call
   ByteQueue* output_ = nullptr;
   const std::string host_;
   const std::vector<std::string> node_names_;  // empty: this side is a client
-  std::string chain_fault_;  // the first that OpenSSL found in the other side's certificates
+  std::string chain_fault_;  // the first error in the other side's certificate chain
   std::string failure_;
   Proof proof_{.channel = Proof::Channel::kTls};
 };

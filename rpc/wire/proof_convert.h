@@ -1,4 +1,4 @@
-// Between proofs and the schemas, and the words in which `enter` refuses.
+// Converts proofs to and from the wire format, and encodes the errors with which `enter` rejects.
 #pragma once
 
 #include <kj/exception.h>
@@ -18,10 +18,10 @@ Proof read_caller(wire::Caller::Reader from);
 wire::peer::TlsMode wire_tls_mode(TlsMode mode);
 TlsMode read_tls_mode(wire::peer::TlsMode mode);
 
-// A connection is refused for who it is: `code` is unauthenticated or permissionDenied. The
-// exception's type is DISCONNECTED, whose words an older client shows as they are.
+// The exception that rejects a connection because of its identity: `code` is unauthenticated or
+// permissionDenied. Its type is DISCONNECTED, so that older clients show the message unchanged.
 kj::Exception refused_entry(base::ErrorCode code, const std::string& why);
-// nullopt: the exception is no such refusal.
+// Decodes a refused_entry(). Returns nullopt for any other exception.
 std::optional<base::Error> read_refused_entry(const kj::Exception& exception);
 
 }  // namespace holdfast::rpc
