@@ -165,7 +165,7 @@ kj::Promise<Answer> Api::answer(const std::shared_ptr<AnswerQueue::Lane>& lane, 
   }
   // Even a small batch starts the work of dozens of requests, so it always uses AnswerQueue.
   const size_t bytes = route->handler == post_batch ? kMaxBatchBodyBytes : request.body.size();
-  auto exchange = kj::heap<Exchange>(timer_, service_, ways_, lane, std::move(request));
+  auto exchange = kj::heap<Exchange>(timer_, service_, upstreams_, lane, std::move(request));
   if (route->handler == post_renewals) exchange->make_urgent();  // before its body is parsed
   auto outcome =
       exchange->in_turn(bytes, [route, &called = *exchange] { return run_route(*route, called); });

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/http/cell_ways.h"
+#include "daemon/http/upstream_connections.h"
 #include "daemon/services/client_service.h"
 
 namespace holdfast::daemon::http {
@@ -20,7 +20,7 @@ class Api {
  public:
   // `hosts` is the setting http-hosts.
   Api(kj::Timer& timer, ClientService& service, std::vector<std::string> hosts)
-      : timer_(timer), service_(service), hosts_(std::move(hosts)), ways_(timer, service) {}
+      : timer_(timer), service_(service), hosts_(std::move(hosts)), upstreams_(timer, service) {}
 
   // Serves one connection, for rpc::Server::set_http(). The Api must outlive the promise.
   kj::Promise<void> serve(rpc::BufferedStream& stream,
@@ -34,7 +34,7 @@ class Api {
   kj::Timer& timer_;
   ClientService& service_;
   const std::vector<std::string> hosts_;
-  CellWays ways_;
+  UpstreamConnections upstreams_;
 };
 
 }  // namespace holdfast::daemon::http

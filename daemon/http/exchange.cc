@@ -6,7 +6,7 @@
 namespace holdfast::daemon::http {
 namespace {
 
-constexpr auto kRepeatFor = kRepeatForMs * kj::MILLISECONDS;
+constexpr auto kRetryFor = kRetryForMs * kj::MILLISECONDS;
 constexpr auto kFirstPause = 10 * kj::MILLISECONDS;
 constexpr auto kLongestPause = 160 * kj::MILLISECONDS;
 // Work up to this size takes microseconds, so it skips the queue, where large lists could delay it.
@@ -14,9 +14,10 @@ constexpr size_t kFewBytes = 4096;
 
 }  // namespace
 
-kj::Promise<Outcome> Exchange::ask(Whom whom, int64_t wait_ms, CellWays::Attempt attempt) {
+kj::Promise<Outcome> Exchange::ask(Whom whom, int64_t wait_ms,
+                                   UpstreamConnections::Attempt attempt) {
   attempt_ = std::move(attempt);
-  auto too_late = timer_.afterDelay(wait_ms * kj::MILLISECONDS + kRepeatFor);
+  auto too_late = timer_.afterDelay(wait_ms * kj::MILLISECONDS + kRetryFor);
   return repeat(whom, kFirstPause).exclusiveJoin(too_late.then([this] {
     return Outcome(give_up());
   }));
@@ -37,8 +38,8 @@ kj::Promise<Outcome> Exchange::repeat(Whom whom, kj::Duration pause) {
         last_failure_ = error->message;
         // An attempt that lasted this long had reached a leader, so this is a new outage.
         const kj::TimePoint now = timer_.now();
-        if (!failing_since_ || now - began > kRepeatFor) failing_since_ = now;
-        if (now - *failing_since_ >= kRepeatFor) return Outcome(give_up());
+        if (!failing_since_ || now - began > kRetryFor) failing_since_ = now;
+        if (now - *failing_since_ >= kRetryFor) return Outcome(give_up());
         return timer_.afterDelay(pause).then(
             [this, whom, pause] { return repeat(whom, std::min(pause * 2, kLongestPause)); });
       });

@@ -9,25 +9,25 @@
 #include <optional>
 #include <string>
 
-#include "daemon/http/cell_ways.h"
 #include "daemon/http/outcome.h"
+#include "daemon/http/upstream_connections.h"
 #include "daemon/services/client_service.h"
 
 namespace holdfast::daemon::http {
 
 // How long a node retries a call that reaches no leader. The client should then try another node.
-constexpr int64_t kRepeatForMs = 3'000;
+constexpr int64_t kRetryForMs = 3'000;
 
 // An Exchange must outlive the promise that its handler returns.
 class Exchange {
  public:
   enum class Whom : uint8_t { kLeader, kThisNode };
 
-  Exchange(kj::Timer& timer, ClientService& service, CellWays& ways,
+  Exchange(kj::Timer& timer, ClientService& service, UpstreamConnections& upstreams,
            std::shared_ptr<AnswerQueue::Lane> lane, Request request)
       : timer_(timer),
         service_(service),
-        ways_(ways),
+        upstreams_(upstreams),
         lane_(std::move(lane)),
         request_(std::move(request)),
         bytes_(request_.body.size()) {}
@@ -35,7 +35,7 @@ class Exchange {
   Exchange(const Exchange& batch, size_t bytes)
       : timer_(batch.timer_),
         service_(batch.service_),
-        ways_(batch.ways_),
+        upstreams_(batch.upstreams_),
         lane_(batch.lane_),
         bytes_(bytes) {}
 
@@ -47,11 +47,11 @@ class Exchange {
 
   // Runs `attempt`, and retries it on `notLeader` and `unavailable`, so it must be idempotent.
   // `wait_ms` extends the timeout for an attempt that blocks on purpose. Call once per exchange.
-  kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, CellWays::Attempt attempt);
-  // Runs `attempt` without retries. See CellWays::call().
-  kj::Promise<Outcome> ask_once(base::NodeId member, const CellWays::Attempt& attempt) {
+  kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, UpstreamConnections::Attempt attempt);
+  // Runs `attempt` without retries. See UpstreamConnections::call().
+  kj::Promise<Outcome> ask_once(base::NodeId member, const UpstreamConnections::Attempt& attempt) {
     const size_t bytes = bytes_ + further_calls_ * kBytesPerCall;
-    return ways_.call(*lane_->connection, member, bytes, attempt);
+    return upstreams_.call(*lane_->connection, member, bytes, attempt);
   }
   // Declares that an attempt may have `count` additional calls pending at once.
   void expect_calls(size_t count) { further_calls_ = count; }
@@ -67,11 +67,11 @@ class Exchange {
 
   kj::Timer& timer_;
   ClientService& service_;
-  CellWays& ways_;
+  UpstreamConnections& upstreams_;
   std::shared_ptr<AnswerQueue::Lane> lane_;
   const Request request_ = {};
   const size_t bytes_;
-  CellWays::Attempt attempt_;
+  UpstreamConnections::Attempt attempt_;
   size_t further_calls_ = 0;
   std::optional<kj::TimePoint> failing_since_;
   std::string last_failure_ = "the cell didn't answer in time";

@@ -8,7 +8,6 @@ http_deps = [rpc_dep, json_dep]
 http_lib = static_library('holdfast_http', results_sources,
   'api.cc',
   'batch.cc',
-  'cell_ways.cc',
   'changes.cc',
   'connection.cc',
   'exchange.cc',
@@ -19,6 +18,7 @@ http_lib = static_library('holdfast_http', results_sources,
   'renewals.cc',
   'sessions.cc',
   'status.cc',
+  'upstream_connections.cc',
   dependencies: http_deps, link_with: http_parser_lib,
   include_directories: root_inc, implicit_include_directories: false, override_options: together)
 http_dep = declare_dependency(link_with: http_lib, dependencies: http_deps)

@@ -27,7 +27,7 @@ constexpr size_t kHoldsReadAtOnce = 4096;
 
 static_assert(kMaxRenewedSessions <= base::kMaxRenewalsPerCall);
 static_assert(kMaxRenewedSessions < rpc::kMaxJsonValues);
-static_assert(2 * (kMaxCallsPerWay + kMaxRenewedSessions) < rpc::kMaxOpenCalls);
+static_assert(2 * (kMaxCallsPerUpstream + kMaxRenewedSessions) < rpc::kMaxOpenCalls);
 static_assert(2 * kMaxRenewalResultBytes <= rpc::kMaxQueuedBytes);
 
 std::string error_result(const base::Error& error) {

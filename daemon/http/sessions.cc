@@ -74,14 +74,14 @@ base::Error unfitting_answer() {
 
 // -- single calls ---------------------------------------------------------------------------------
 
-auto command_request(CellOfWay& cell, const locks::Command& command) {
+auto command_request(UpstreamCell& cell, const locks::Command& command) {
   const capnp::MessageSize size{locks::command_bytes(command) / sizeof(capnp::word), 0};
   auto request = cell.record_of(command.op.client).commandRequest(size);
   locks::codec::fill_command(command, request.initCommand());
   return request;
 }
 
-kj::Promise<locks::Answer> send_command(CellOfWay& cell, const locks::Command& command) {
+kj::Promise<locks::Answer> send_command(UpstreamCell& cell, const locks::Command& command) {
   return command_request(cell, command).send().then([](CommandResponse&& results) {
     return rpc::read_answer(results.getAnswer());
   });
@@ -106,7 +106,7 @@ struct Opening {
   base::ClientId client = {};  // kept across retries, so that they don't open a second lease
   bool takes_ticket = true;
 
-  kj::Promise<Outcome> attempt(CellOfWay& cell) {
+  kj::Promise<Outcome> attempt(UpstreamCell& cell) {
     if (client) {
       return send_command(cell, opening_command(client, open))
           .then([this, &cell](locks::Answer&& answer) -> kj::Promise<Outcome> {
@@ -204,7 +204,7 @@ class SessionCall {
 
   int64_t wait_ms() const { return change_ ? change_->wait_ms : 0; }
 
-  kj::Promise<Outcome> attempt(CellOfWay& cell) {
+  kj::Promise<Outcome> attempt(UpstreamCell& cell) {
     if (auto refusal = refuse_other_cell(exchange_, session_)) return Outcome(*refusal);
     answer_.reset();
     is_lease_shown_ = false;
@@ -243,7 +243,7 @@ class SessionCall {
 
   // An early acquire (A8) doesn't wait for the renewal, because the leader checks the lease's holds
   // itself. If the leader drops it, the next attempt waits. A remote node may not know `isEarly`.
-  bool may_go_early(const CellOfWay& cell) const {
+  bool may_go_early(const UpstreamCell& cell) const {
     return body_as<locks::Acquire>() && !went_early_ && cell.is_local &&
            exchange_.service().view().takes_early_acquires;
   }
@@ -261,7 +261,7 @@ class SessionCall {
     });
   }
 
-  kj::Promise<CommandResponse> send_change(CellOfWay& cell, bool is_early = false) const {
+  kj::Promise<CommandResponse> send_change(UpstreamCell& cell, bool is_early = false) const {
     auto request = command_request(cell, change_->command);
     request.setShowLease(session_.lease.value);
     request.setReturnsQueued(batch_ != nullptr && wait_ms() != 0);
@@ -269,7 +269,7 @@ class SessionCall {
     return request.send();
   }
 
-  kj::Promise<LeaseResponse> read_lease(CellOfWay& cell) const {
+  kj::Promise<LeaseResponse> read_lease(UpstreamCell& cell) const {
     return read_own_lease(cell, session_, /*has_priority=*/batch_ == nullptr);
   }
 
@@ -282,7 +282,7 @@ class SessionCall {
   }
 
   // A8: a hold that the access rules now forbid blocks renewals, so renew again after the release.
-  kj::Promise<Outcome> renew_after_release(CellOfWay& cell, kj::Promise<CommandResponse> sent) {
+  kj::Promise<Outcome> renew_after_release(UpstreamCell& cell, kj::Promise<CommandResponse> sent) {
     return sent
         .then([this, &cell](CommandResponse&& results) {
           answer_ = rpc::read_answer(results.getAnswer());
@@ -294,7 +294,7 @@ class SessionCall {
         });
   }
 
-  kj::Promise<Outcome> await(CellOfWay& cell, kj::Promise<CommandResponse> sent) {
+  kj::Promise<Outcome> await(UpstreamCell& cell, kj::Promise<CommandResponse> sent) {
     auto settled = sent.then([this](CommandResponse&& results) {
       if (!results.getQueued()) answer_ = rpc::read_answer(results.getAnswer());
       is_lease_shown_ = results.hasLease();
@@ -305,7 +305,7 @@ class SessionCall {
   }
 
   // Resolves at `at`, or later once the acquire is really queued, which a slow disk can delay.
-  kj::Promise<void> when_queued(CellOfWay& cell, kj::TimePoint at) {
+  kj::Promise<void> when_queued(UpstreamCell& cell, kj::TimePoint at) {
     return exchange_.timer().atTime(at).then([this, &cell]() -> kj::Promise<void> {
       if (!take_room()) return kj::READY_NOW;  // read_holds() reports the error
       return read_lease(cell).then([this, &cell](LeaseResponse&& read) -> kj::Promise<void> {
@@ -339,7 +339,7 @@ class SessionCall {
   }
 
   // Status 410 means that the session has ended, so avoid it if a put names another, dead lease.
-  kj::Promise<Outcome> refuse_change(CellOfWay& cell, const base::Error& refusal) {
+  kj::Promise<Outcome> refuse_change(UpstreamCell& cell, const base::Error& refusal) {
     if (refusal.code != ErrorCode::kLeaseNotFound || !body_as<locks::Txn>())
       return Outcome(refusal);
     return read_own_lease(cell, session_).then([refusal](LeaseResponse&& read) -> Outcome {
@@ -350,7 +350,7 @@ class SessionCall {
     });
   }
 
-  kj::Promise<Outcome> read_holds(CellOfWay& cell) {
+  kj::Promise<Outcome> read_holds(UpstreamCell& cell) {
     if (auto refusal = refusal_of_change()) return refuse_change(cell, *refusal);
     const size_t own_bytes = exchange_.bytes() + (answer_ ? locks::answer_bytes(*answer_) : 0);
     if (is_lease_shown_) {
@@ -369,7 +369,7 @@ class SessionCall {
   }
 
   // Checks that the grants from index `first` are still held, as a stored response can be old.
-  kj::Promise<Outcome> check_grants(CellOfWay& cell, size_t first) {
+  kj::Promise<Outcome> check_grants(UpstreamCell& cell, size_t first) {
     const auto* granted = answer_ ? std::get_if<locks::Granted>(&*answer_) : nullptr;
     for (size_t i = first; granted != nullptr && i < granted->tokens.size(); ++i) {
       const std::pair hold{body_as<locks::Acquire>()->locks[i].name, granted->tokens[i].value};
@@ -433,7 +433,7 @@ kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,
   const int64_t wait_ms = change ? change->wait_ms : renewal_wait_ms(exchange);
   const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change), batch);
   return exchange.ask(Exchange::Whom::kLeader, wait_ms,
-                      [call](CellOfWay& cell) { return call->attempt(cell); });
+                      [call](UpstreamCell& cell) { return call->attempt(cell); });
 }
 
 kj::Promise<Outcome> post_change(Exchange& exchange,
@@ -449,7 +449,7 @@ Outcome gone_unless(const base::Error* error) {
   return Answer{204};
 }
 
-kj::Promise<Outcome> attempt_close(CellOfWay& cell, const SessionId& session) {
+kj::Promise<Outcome> attempt_close(UpstreamCell& cell, const SessionId& session) {
   return send_command(cell, closing_command(session))
       .then([&cell, session](locks::Answer&& answer) -> kj::Promise<Outcome> {
         const auto* error = std::get_if<base::Error>(&answer);
@@ -511,8 +511,8 @@ int64_t renewal_wait_ms(const Exchange& exchange) {
   if (!header) return 0;
   const std::optional<uint64_t> asked_ms = rpc::parse_positive(*header);
   if (!asked_ms) throw BadQuery("the header Holdfast-Timeout-Ms must be a positive integer");
-  const auto timeout_ms = std::clamp<uint64_t>(*asked_ms, kRepeatForMs, kMaxRenewalTimeoutMs);
-  return static_cast<int64_t>(timeout_ms) - kRepeatForMs;
+  const auto timeout_ms = std::clamp<uint64_t>(*asked_ms, kRetryForMs, kMaxRenewalTimeoutMs);
+  return static_cast<int64_t>(timeout_ms) - kRetryForMs;
 }
 
 void write_renewal(rpc::JsonWriter& out, const SessionId& session, const LeaseInfo& lease) {
@@ -526,7 +526,7 @@ kj::Promise<Outcome> post_session(Exchange& exchange) {
   const auto opening = std::make_shared<Opening>(
       Opening{exchange, read_open({body_of(exchange), "the body"}, default_owner(exchange))});
   return exchange.ask(Exchange::Whom::kLeader, 0,
-                      [opening](CellOfWay& cell) { return opening->attempt(cell); });
+                      [opening](UpstreamCell& cell) { return opening->attempt(cell); });
 }
 
 kj::Promise<Outcome> post_renew(Exchange& exchange) {
@@ -555,7 +555,7 @@ kj::Promise<Outcome> delete_session(Exchange& exchange) {
   const Query none(exchange.request().query, {});
   const SessionId session = session_of(exchange);
   return exchange.ask(Exchange::Whom::kLeader, 0,
-                      [&exchange, session](CellOfWay& cell) -> kj::Promise<Outcome> {
+                      [&exchange, session](UpstreamCell& cell) -> kj::Promise<Outcome> {
                         if (auto other = refuse_other_cell(exchange, session))
                           return Outcome(*other);
                         return attempt_close(cell, session);

@@ -45,7 +45,7 @@ locks::Refusal refuse_other_cell(const Exchange& exchange, const SessionId& sess
 // request. It has applied the change by then, so a stale read suffices and saves a confirm round.
 kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session,
                                           bool has_priority = true);
-// How much longer than kRepeatForMs a renewal may wait for a slow leader. Only clients that run
+// How much longer than kRetryForMs a renewal may wait for a slow leader. Only clients that run
 // overlapping attempts ask for this. Others need a prompt 503, so that they can try another node.
 int64_t renewal_wait_ms(const Exchange& exchange);
 // Writes the JSON fields for how long the session is valid, and for its holds.

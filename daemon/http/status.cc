@@ -62,7 +62,7 @@ class Survey {
   std::vector<rpc::NodeReport> reports_;
   decltype(rpc::Vantage::errors) errors_;
   std::optional<base::Error> refusal_;  // the error from this node's own status call
-  const CellWays::Attempt read_status_ = [this](wire::Cell::Client& cell) {
+  const UpstreamConnections::Attempt read_status_ = [this](wire::Cell::Client& cell) {
     return cell.statusRequest().send().then([this](auto&& response) {
       reports_.push_back(rpc::node_report(response.getStatus()));
       return Outcome(Answer{});

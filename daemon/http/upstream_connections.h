@@ -20,16 +20,16 @@
 namespace holdfast::daemon::http {
 
 // These limits stay below the 4096 client capabilities that a node allows per connection.
-constexpr size_t kMaxCallsPerWay = 2048;
-constexpr size_t kMaxRecordsPerWay = 1024;
+constexpr size_t kMaxCallsPerUpstream = 2048;
+constexpr size_t kMaxRecordsPerUpstream = 1024;
 // A node stops reading from a connection whose pending calls are too large. A call therefore counts
 // as one additional call for every kBytesPerCall bytes.
 constexpr size_t kBytesPerCall = 4096;
-constexpr int64_t kIdleWayMs = 60'000;
-static_assert(kMaxCallsPerWay * kBytesPerCall + kMaxBodyBytes < rpc::kMaxUnansweredCallBytes);
+constexpr int64_t kIdleUpstreamMs = 60'000;
+static_assert(kMaxCallsPerUpstream * kBytesPerCall + kMaxBodyBytes < rpc::kMaxUnansweredCallBytes);
 
 // A Cell capability with a cache of ClientRecord capabilities: each costs as much as a command.
-struct CellOfWay {
+struct UpstreamCell {
   operator wire::Cell::Client&() { return capability; }
   wire::ClientRecord::Client& record_of(base::ClientId client);
 
@@ -38,11 +38,12 @@ struct CellOfWay {
   std::map<base::ClientId, wire::ClientRecord::Client> records;
 };
 
-class CellWays {
+class UpstreamConnections {
  public:
-  using Attempt = std::function<kj::Promise<Outcome>(CellOfWay& cell)>;
+  using Attempt = std::function<kj::Promise<Outcome>(UpstreamCell& cell)>;
 
-  CellWays(kj::Timer& timer, ClientService& service) : timer_(timer), service_(service) {}
+  UpstreamConnections(kj::Timer& timer, ClientService& service)
+      : timer_(timer), service_(service) {}
 
   // Runs `attempt` on the member's Cell, with the connection's identity. The outcome is
   // `unavailable` if the upstream connection breaks, or if this node learns that the member is no
@@ -51,16 +52,16 @@ class CellWays {
                             const Attempt& attempt);
 
  private:
-  struct Way;
+  struct Upstream;
 
   // Returns null if a new connection is needed and this node is at its connection limit.
-  std::shared_ptr<Way> find_or_open(rpc::ConnectionHandle& connection, base::NodeId member);
-  kj::Promise<void> open(Way& way, const rpc::Proof& proof);
+  std::shared_ptr<Upstream> find_or_open(rpc::ConnectionHandle& connection, base::NodeId member);
+  kj::Promise<void> open(Upstream& upstream, const rpc::Proof& proof);
   kj::Promise<void> review();
 
   kj::Timer& timer_;
   ClientService& service_;
-  std::multimap<std::string, std::shared_ptr<Way>> ways_;  // by caller_key()
+  std::multimap<std::string, std::shared_ptr<Upstream>> upstreams_;  // by caller_key()
   bool is_reviewing_ = false;
   kj::Promise<void> reviewing_ = nullptr;
 };

@@ -1,4 +1,4 @@
-#include "daemon/http/cell_ways.h"
+#include "daemon/http/upstream_connections.h"
 
 #include <fmt/compile.h>
 #include <kj/debug.h>
@@ -12,7 +12,7 @@
 namespace holdfast::daemon::http {
 namespace {
 
-constexpr auto kReviewWaysEvery = 50 * kj::MILLISECONDS;
+constexpr auto kReviewUpstreamsEvery = 50 * kj::MILLISECONDS;
 
 // Represents all HTTP connections of one caller as a single connection to ClientService.
 class SharedConnection final : public rpc::ConnectionHandle {
@@ -58,24 +58,24 @@ base::Error error_of_call(const kj::Exception& exception, bool is_relayed) {
 
 }  // namespace
 
-wire::ClientRecord::Client& CellOfWay::record_of(base::ClientId client) {
+wire::ClientRecord::Client& UpstreamCell::record_of(base::ClientId client) {
   if (const auto found = records.find(client); found != records.end()) {
     // A pipelined capability queues calls even after it has resolved, so switch to its target.
     auto kept = capnp::ClientHook::from(found->second);
     KJ_IF_MAYBE (to, kept->getResolved()) found->second = wire::ClientRecord::Client(to->addRef());
     return found->second;
   }
-  if (records.size() == kMaxRecordsPerWay) records.clear();
+  if (records.size() == kMaxRecordsPerUpstream) records.clear();
   auto attach = capability.attachRequest(capnp::MessageSize{4, 0});
   attach.setClient(client.value);
   return records.emplace(client, attach.send().getClient()).first->second;
 }
 
-struct CellWays::Way {
+struct UpstreamConnections::Upstream {
   base::NodeId member;
   std::shared_ptr<void> place;       // counts against max-connections; null: local
   wire::Cell::Client own = nullptr;  // this node's Cell, whose Relay owns the connection
-  CellOfWay cell;
+  UpstreamCell cell;
   std::optional<base::Error> refusal;  // why `cell` could not be obtained
   bool is_open = false;
   bool is_over = false;  // accepts no new calls
@@ -86,26 +86,28 @@ struct CellWays::Way {
   kj::Canceler calls;
 };
 
-kj::Promise<Outcome> CellWays::call(rpc::ConnectionHandle& connection, base::NodeId member,
-                                    size_t bytes, const Attempt& attempt) {
-  const std::shared_ptr<Way> shared = find_or_open(connection, member);
+kj::Promise<Outcome> UpstreamConnections::call(rpc::ConnectionHandle& connection,
+                                               base::NodeId member, size_t bytes,
+                                               const Attempt& attempt) {
+  const std::shared_ptr<Upstream> shared = find_or_open(connection, member);
   if (shared == nullptr) {
     return Outcome(unavailable(
         fmt::format("this node has as many connections as it may have (the limit is {})",
                     service_.max_connections())));
   }
-  Way& way = *shared;
+  Upstream& upstream = *shared;
   const size_t weight = 1 + bytes / kBytesPerCall;
-  way.load += weight;
-  way.is_to_leader |= way.place != nullptr && member == service_.view().leader;
-  const auto run = [&way, &attempt]() -> kj::Promise<Outcome> {
-    if (way.refusal) return Outcome(*way.refusal);
-    return attempt(way.cell);
+  upstream.load += weight;
+  upstream.is_to_leader |= upstream.place != nullptr && member == service_.view().leader;
+  const auto run = [&upstream, &attempt]() -> kj::Promise<Outcome> {
+    if (upstream.refusal) return Outcome(*upstream.refusal);
+    return attempt(upstream.cell);
   };
-  return way.calls.wrap(way.is_open ? kj::evalNow(run) : way.opened.addBranch().then(kj::cp(run)))
-      .catch_([&way](kj::Exception&& exception) -> Outcome {
-        way.is_over |= exception.getType() != kj::Exception::Type::UNIMPLEMENTED;
-        return error_of_call(exception, way.place != nullptr);
+  return upstream.calls
+      .wrap(upstream.is_open ? kj::evalNow(run) : upstream.opened.addBranch().then(kj::cp(run)))
+      .catch_([&upstream](kj::Exception&& exception) -> Outcome {
+        upstream.is_over |= exception.getType() != kj::Exception::Type::UNIMPLEMENTED;
+        return error_of_call(exception, upstream.place != nullptr);
       })
       .attach(kj::defer([this, shared, weight] {
         shared->load -= weight;
@@ -113,58 +115,59 @@ kj::Promise<Outcome> CellWays::call(rpc::ConnectionHandle& connection, base::Nod
       }));
 }
 
-std::shared_ptr<CellWays::Way> CellWays::find_or_open(rpc::ConnectionHandle& connection,
-                                                      base::NodeId member) {
+std::shared_ptr<UpstreamConnections::Upstream> UpstreamConnections::find_or_open(
+    rpc::ConnectionHandle& connection, base::NodeId member) {
   std::string key = caller_key(connection.proof());
-  for (auto [each, end] = ways_.equal_range(key); each != end; ++each) {
-    const Way& way = *each->second;
-    if (way.member == member && !way.is_over && way.load < kMaxCallsPerWay) return each->second;
+  for (auto [each, end] = upstreams_.equal_range(key); each != end; ++each) {
+    const Upstream& upstream = *each->second;
+    if (upstream.member == member && !upstream.is_over && upstream.load < kMaxCallsPerUpstream)
+      return each->second;
   }
-  auto way = std::make_shared<Way>();
-  way->member = member;
-  way->cell.is_local = member == service_.view().self;
-  if (!way->cell.is_local) {
-    way->place = connection.take_lasting_place();
-    if (way->place == nullptr) return nullptr;
+  auto upstream = std::make_shared<Upstream>();
+  upstream->member = member;
+  upstream->cell.is_local = member == service_.view().self;
+  if (!upstream->cell.is_local) {
+    upstream->place = connection.take_lasting_place();
+    if (upstream->place == nullptr) return nullptr;
   }
-  way->opened = open(*way, connection.proof())
-                    .catch_([&way = *way](kj::Exception&& exception) {
-                      way.refusal = error_of_call(exception, true);
-                    })
-                    .then([&way = *way] {
-                      way.is_open = true;
-                      way.is_over |= way.refusal.has_value();
-                    })
-                    .fork();
-  ways_.emplace(std::move(key), way);
+  upstream->opened = open(*upstream, connection.proof())
+                         .catch_([&upstream = *upstream](kj::Exception&& exception) {
+                           upstream.refusal = error_of_call(exception, true);
+                         })
+                         .then([&upstream = *upstream] {
+                           upstream.is_open = true;
+                           upstream.is_over |= upstream.refusal.has_value();
+                         })
+                         .fork();
+  upstreams_.emplace(std::move(key), upstream);
   if (!std::exchange(is_reviewing_, true)) reviewing_ = review().eagerlyEvaluate(nullptr);
-  return way;
+  return upstream;
 }
 
-kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
+kj::Promise<void> UpstreamConnections::open(Upstream& upstream, const rpc::Proof& proof) {
   auto entering = service_.bootstrap(std::make_shared<SharedConnection>(proof))
                       .castAs<wire::Holdfast>()
                       .enterRequest();
   entering.setProtocol(wire::PROTOCOL_VERSION);
-  return entering.send().then([this, &way](auto&& entered) -> kj::Promise<void> {
-    way.cell.capability = way.own = entered.getCell();
-    if (way.place == nullptr) return kj::READY_NOW;
+  return entering.send().then([this, &upstream](auto&& entered) -> kj::Promise<void> {
+    upstream.cell.capability = upstream.own = entered.getCell();
+    if (upstream.place == nullptr) return kj::READY_NOW;
     const auto& members = service_.view().members;
-    const auto member = std::ranges::find(members, way.member, &base::Member::id);
+    const auto member = std::ranges::find(members, upstream.member, &base::Member::id);
     if (member == members.end()) {
       return KJ_EXCEPTION(DISCONNECTED, "the node is not a member of the cell");
     }
-    auto request = way.own.leaderRequest();
+    auto request = upstream.own.leaderRequest();
     request.setAddress(member->address);
-    return request.send().then([&way](auto&& relayed) {
+    return request.send().then([&upstream](auto&& relayed) {
       if (!relayed.hasError()) {
-        way.cell.capability = relayed.getCell();
+        upstream.cell.capability = relayed.getCell();
         return;
       }
-      way.refusal = rpc::read_error(relayed.getError());
+      upstream.refusal = rpc::read_error(relayed.getError());
       // The member's address has changed in the meantime, so the request should be retried.
-      if (way.refusal->code == base::ErrorCode::kInvalidArgument) {
-        way.refusal->code = base::ErrorCode::kUnavailable;
+      if (upstream.refusal->code == base::ErrorCode::kInvalidArgument) {
+        upstream.refusal->code = base::ErrorCode::kUnavailable;
       }
     });
   });
@@ -172,19 +175,19 @@ kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
 
 // Periodically drops idle connections, and those to a former leader. A hung leader doesn't close
 // its connections, so calls to it would otherwise wait forever.
-kj::Promise<void> CellWays::review() {
-  return timer_.afterDelay(kReviewWaysEvery).then([this]() -> kj::Promise<void> {
+kj::Promise<void> UpstreamConnections::review() {
+  return timer_.afterDelay(kReviewUpstreamsEvery).then([this]() -> kj::Promise<void> {
     const base::NodeId leader = service_.view().leader;
-    std::erase_if(ways_, [this, leader](const auto& entry) {
-      Way& way = *entry.second;
-      if (way.is_to_leader && way.member != leader) {
-        way.calls.cancel(KJ_EXCEPTION(DISCONNECTED, "lost contact with the leader"));
+    std::erase_if(upstreams_, [this, leader](const auto& entry) {
+      Upstream& upstream = *entry.second;
+      if (upstream.is_to_leader && upstream.member != leader) {
+        upstream.calls.cancel(KJ_EXCEPTION(DISCONNECTED, "lost contact with the leader"));
         return true;
       }
-      const bool is_idle = timer_.now() - way.last_use >= kIdleWayMs * kj::MILLISECONDS;
-      return way.load == 0 && (way.is_over || is_idle);
+      const bool is_idle = timer_.now() - upstream.last_use >= kIdleUpstreamMs * kj::MILLISECONDS;
+      return upstream.load == 0 && (upstream.is_over || is_idle);
     });
-    is_reviewing_ = !ways_.empty();
+    is_reviewing_ = !upstreams_.empty();
     if (!is_reviewing_) return kj::READY_NOW;
     return review();
   });
