@@ -59,14 +59,14 @@ class DropWatch final : public capnp::MembranePolicy, public kj::Refcounted {
 
 }  // namespace
 
-void Relay::Way::close() {
+void Relay::Upstream::close() {
   opening.cancel("the client has requested a new relay connection");
   limits_silence = nullptr;
   client = nullptr;
   place = nullptr;
 }
 
-kj::Promise<void> Relay::Way::close_after(kj::Promise<void> event) {
+kj::Promise<void> Relay::Upstream::close_after(kj::Promise<void> event) {
   return event.then([this] { close(); }).eagerlyEvaluate(nullptr);
 }
 
@@ -102,10 +102,10 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
                                access_.max_connections()),
                    {}});
   }
-  Way& way = ways_.emplace_front();
-  way.member = member.id;
-  way.place = std::move(place);
-  return way.opening.wrap(open(way, kj::mv(*dialled), context))
+  Upstream& upstream = upstreams_.emplace_front();
+  upstream.member = member.id;
+  upstream.place = std::move(place);
+  return upstream.opening.wrap(open(upstream, kj::mv(*dialled), context))
       .catch_([context](kj::Exception&& exception) mutable {
         const base::Error away{
             base::ErrorCode::kUnavailable, exception.getDescription().cStr(), {}};
@@ -117,78 +117,80 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
 // Reserves capacity for another connection to `member`. At a limit, it closes one of this client's
 // other connections and reuses its reservation. Returns null if neither is possible.
 std::shared_ptr<void> Relay::find_place(base::NodeId member) {
-  ways_.remove_if([](const Way& way) { return way.place == nullptr; });
+  upstreams_.remove_if([](const Upstream& upstream) { return upstream.place == nullptr; });
   // Replace the newest: the client waits on its oldest connection, and has abandoned the rest.
-  auto replaced = std::ranges::find(ways_, member, &Way::member);
-  const auto count = static_cast<size_t>(std::ranges::count(ways_, member, &Way::member));
+  auto replaced = std::ranges::find(upstreams_, member, &Upstream::member);
+  const auto count = static_cast<size_t>(std::ranges::count(upstreams_, member, &Upstream::member));
   if (count < rpc::kMaxRelayedPerMember) {
     if (auto place = connection_->take_lasting_place()) return place;
     // Renewals go to the leader, so a connection to it is never closed for one to another member.
     const base::NodeId leader = access_.node().replica().leader();
-    const auto spare = std::ranges::find_if(
-        ways_, [=](const Way& way) { return way.member != leader && way.member != member; });
-    if (spare != ways_.end()) replaced = spare;
+    const auto spare = std::ranges::find_if(upstreams_, [=](const Upstream& upstream) {
+      return upstream.member != leader && upstream.member != member;
+    });
+    if (spare != upstreams_.end()) replaced = spare;
   }
-  if (replaced == ways_.end()) return nullptr;
+  if (replaced == upstreams_.end()) return nullptr;
   std::shared_ptr<void> place = replaced->place;
   replaced->close();
   return place;
 }
 
-kj::Promise<void> Relay::open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
+kj::Promise<void> Relay::open(Upstream& upstream, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
                               Context context) {
   auto dropped = kj::newPromiseAndFulfiller<void>();
-  way.closes_when_dropped = way.close_after(kj::mv(dropped.promise));
+  upstream.closes_when_dropped = upstream.close_after(kj::mv(dropped.promise));
   // If the attempt fails or is cancelled, this is the last reference.
   auto watch = kj::refcounted<DropWatch>(kj::mv(dropped.fulfiller));
 
   Gate& gate = *access_.gate();
   return dialled
-      .then([this, &gate, &way, context](kj::Own<rpc::BufferedStream> stream) {
+      .then([this, &gate, &upstream, context](kj::Own<rpc::BufferedStream> stream) {
         const std::string why = gate.refuse_as_node(stream->proof());
         if (!why.empty()) {
           kj::throwFatalException(KJ_EXCEPTION(FAILED, "refused to relay to that member", why));
         }
-        way.client = kj::heap<rpc::Client>(kj::mv(stream));
+        upstream.client = kj::heap<rpc::Client>(kj::mv(stream));
         if (!connection_->replaces_silent_relays()) {
-          way.limits_silence = limit_silence(way).eagerlyEvaluate(nullptr);
+          upstream.limits_silence = limit_silence(upstream).eagerlyEvaluate(nullptr);
         }
-        return enter(way, context);
+        return enter(upstream, context);
       })
-      .then([&way, context, watch = kj::mv(watch)]() mutable {
+      .then([&upstream, context, watch = kj::mv(watch)]() mutable {
         auto results = context.getResults();
         results.setCell(capnp::membrane(results.getCell(), watch->addRef()));
         results.setNode(capnp::membrane(results.getNode(), kj::mv(watch)));
         results.setKeepsEarlier(true);
-        way.closes_when_broken = way.close_after(way.client->on_disconnect());
+        upstream.closes_when_broken = upstream.close_after(upstream.client->on_disconnect());
       });
 }
 
 // G11: every retry of an HTTP client uses the same connection, so TCP must close one that a
 // firewall has dropped. But if the member is distant or paused, reconnecting would only cost time.
 // So the TCP timeout is kept longer than the age of the last query that the member responded to.
-kj::Promise<void> Relay::limit_silence(Way& way) {
+kj::Promise<void> Relay::limit_silence(Upstream& upstream) {
   constexpr int kUpdateEveryMs = 500;
   constexpr int kJitterMs = 1'000;
   constexpr int kMarginMs = rpc::kPeerKeepaliveIdleS * 1'000 + kUpdateEveryMs + kJitterMs;
 
-  const base::Duration lag = rpc::boottime_now() - access_.node().replica().echoed_by(way.member);
+  const base::Duration lag =
+      rpc::boottime_now() - access_.node().replica().echoed_by(upstream.member);
   const auto timeout_ms = std::clamp<int64_t>(lag.ms_floor() + kMarginMs, rpc::kPeerUserTimeoutMs,
                                               rpc::kClientUserTimeoutMs);
-  rpc::set_patience(KJ_ASSERT_NONNULL(way.client->stream().getFd()), rpc::kPeerKeepaliveIdleS,
+  rpc::set_patience(KJ_ASSERT_NONNULL(upstream.client->stream().getFd()), rpc::kPeerKeepaliveIdleS,
                     rpc::kPeerKeepaliveIntervalS, static_cast<int>(timeout_ms));
 
   auto due = access_.gate()->timer().afterDelay(kUpdateEveryMs * kj::MILLISECONDS);
-  return due.then([this, &way, alive = access_.alive()]() -> kj::Promise<void> {
+  return due.then([this, &upstream, alive = access_.alive()]() -> kj::Promise<void> {
     if (!*alive) return kj::READY_NOW;
-    return limit_silence(way);
+    return limit_silence(upstream);
   });
 }
 
-kj::Promise<void> Relay::enter(Way& way, Context context) {
-  auto node = way.client->bootstrap().castAs<wire::Holdfast>();
+kj::Promise<void> Relay::enter(Upstream& upstream, Context context) {
+  auto node = upstream.client->bootstrap().castAs<wire::Holdfast>();
   auto request = node.enterForRequest();
-  const bool is_believed = way.client->stream().proof().is_node();
+  const bool is_believed = upstream.client->stream().proof().is_node();
   rpc::fill_caller(is_believed ? caller_->proof() : rpc::Proof{}, request.initCaller());
   return request.send().then(
       [context](capnp::Response<wire::Holdfast::EnterForResults>&& entered) mutable {

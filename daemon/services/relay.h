@@ -36,7 +36,7 @@ class Relay {
 
  private:
   // One connection to a member.
-  struct Way {
+  struct Upstream {
     void close();
     kj::Promise<void> close_after(kj::Promise<void> event);
 
@@ -50,15 +50,15 @@ class Relay {
   };
 
   std::shared_ptr<void> find_place(base::NodeId member);
-  kj::Promise<void> open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
+  kj::Promise<void> open(Upstream& upstream, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
                          Context context);
-  kj::Promise<void> limit_silence(Way& way);
-  kj::Promise<void> enter(Way& way, Context context);
+  kj::Promise<void> limit_silence(Upstream& upstream);
+  kj::Promise<void> enter(Upstream& upstream, Context context);
 
   NodeAccess& access_;
   const std::shared_ptr<const Caller> caller_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;
-  std::list<Way> ways_;  // the newest first
+  std::list<Upstream> upstreams_;  // the newest first
 };
 
 // Returns the identity to use for calls that `sender` relays on behalf of `claimed`.
