@@ -66,20 +66,20 @@ std::optional<base::Principal> named_principal(uid_t user, const std::vector<gid
 
 }  // namespace
 
-struct UnixNames::WayBack {
+struct UnixNames::Liveness {
   std::mutex mutex;
-  bool is_open = true;  // false once the UnixNames has been destroyed
+  bool is_alive = true;  // false once the UnixNames has been destroyed
 };
 
 UnixNames::UnixNames(rpc::UvEventPort& port)
     : port_(port),
       overflow_user_(overflow_id("/proc/sys/kernel/overflowuid")),
       overflow_group_(overflow_id("/proc/sys/kernel/overflowgid")),
-      way_back_(std::make_shared<WayBack>()) {}
+      liveness_(std::make_shared<Liveness>()) {}
 
 UnixNames::~UnixNames() {
-  const std::lock_guard lock(way_back_->mutex);
-  way_back_->is_open = false;
+  const std::lock_guard lock(liveness_->mutex);
+  liveness_->is_alive = false;
 }
 
 // Returns nullopt if the process can't be identified, and so is unauthenticated.
@@ -122,12 +122,12 @@ kj::Promise<rpc::Proof> UnixNames::prove(int socket) {
 void UnixNames::look_up(const Ids& ids) {
   Known& known = known_[ids];
   if (known.is_asked || lookups_ >= kMaxNameLookups) return;
-  const auto work = [this, ids, way_back = way_back_] {
+  const auto work = [this, ids, liveness = liveness_] {
     const auto found = named_principal(ids.user, ids.groups);
-    const std::lock_guard lock(way_back->mutex);
-    if (!way_back->is_open) return;
-    port_.post([this, ids, found, way_back] {
-      if (way_back->is_open) finish(ids, found);
+    const std::lock_guard lock(liveness->mutex);
+    if (!liveness->is_alive) return;
+    port_.post([this, ids, found, liveness] {
+      if (liveness->is_alive) finish(ids, found);
     });
   };
   try {

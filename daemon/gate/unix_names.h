@@ -39,7 +39,7 @@ class UnixNames {
     bool is_asked = false;
     std::vector<kj::Own<kj::PromiseFulfiller<void>>> waiting;
   };
-  struct WayBack;
+  struct Liveness;
 
   std::optional<Ids> ids_of(int socket) const;
   void look_up(const Ids& ids);
@@ -50,7 +50,7 @@ class UnixNames {
   // The IDs that the kernel reports for users and groups that are unmapped in this user namespace.
   const uid_t overflow_user_;
   const gid_t overflow_group_;
-  const std::shared_ptr<WayBack> way_back_;  // shared with the threads
+  const std::shared_ptr<Liveness> liveness_;  // shared with the threads
   std::map<Ids, Known> known_;
   size_t lookups_ = 0;  // in progress
 };
