@@ -59,16 +59,16 @@ struct Resolver::Found {
   }
 };
 
-struct Resolver::WayBack {
+struct Resolver::Liveness {
   std::mutex mutex;
-  bool is_open = true;  // false once the Resolver has been destroyed
+  bool is_alive = true;  // false once the Resolver has been destroyed
 };
 
-Resolver::Resolver(UvEventPort& port) : port_(port), way_back_(std::make_shared<WayBack>()) {}
+Resolver::Resolver(UvEventPort& port) : port_(port), liveness_(std::make_shared<Liveness>()) {}
 
 Resolver::~Resolver() {
-  const std::lock_guard lock(way_back_->mutex);
-  way_back_->is_open = false;
+  const std::lock_guard lock(liveness_->mutex);
+  liveness_->is_alive = false;
 }
 
 kj::Promise<Resolver::Addresses> Resolver::resolve(const Address& address) {
@@ -89,10 +89,10 @@ kj::Promise<Resolver::Addresses> Resolver::resolve(const Address& address) {
 
 void Resolver::look_up(const Address& address) {
   const bool was_known = !names_[address.text()].last_good.empty();
-  const auto work = [this, address, was_known, way_back = way_back_] {
+  const auto work = [this, address, was_known, liveness = liveness_] {
     const Found found = Found::of(address, was_known);
-    const std::lock_guard lock(way_back->mutex);
-    if (way_back->is_open) port_.post([this, address, found] { finish(address, found); });
+    const std::lock_guard lock(liveness->mutex);
+    if (liveness->is_alive) port_.post([this, address, found] { finish(address, found); });
   };
   // Block all signals in the new thread, so that they go to the application's own threads.
   sigset_t all, before;

@@ -37,14 +37,14 @@ class Resolver {
     std::vector<kj::Own<kj::PromiseFulfiller<Addresses>>> waiting;
   };
   struct Found;
-  struct WayBack;
+  struct Liveness;
 
   void look_up(const Address& address);
   void finish(const Address& address, const Found& found);
 
   UvEventPort& port_;
-  const std::shared_ptr<WayBack> way_back_;  // shared with the threads
-  std::map<std::string, Name> names_;        // by Address::text()
+  const std::shared_ptr<Liveness> liveness_;  // shared with the threads
+  std::map<std::string, Name> names_;         // by Address::text()
 };
 
 }  // namespace holdfast::rpc
