@@ -5,7 +5,7 @@
 namespace holdfast::daemon {
 namespace {
 
-constexpr auto kOldNews = base::Duration::from_ms(60'000);
+constexpr auto kStaleWritesAfter = base::Duration::from_ms(60'000);
 
 }  // namespace
 
@@ -16,7 +16,7 @@ void DiskHealth::wrote(uint64_t us, base::Instant now) {
 }
 
 base::Duration DiskHealth::usual_write(base::Instant now) const {
-  if (now - wrote_at_ >= kOldNews) return {};
+  if (now - wrote_at_ >= kStaleWritesAfter) return {};
   auto sorted = last_us_;
   std::ranges::sort(sorted);
   return {static_cast<int64_t>(sorted[sorted.size() / 2]) * 1000};
