@@ -29,7 +29,7 @@ struct Found {
 
 // Opens the directory even if it has another node's ID, but only if that node is alone in its cell.
 // A multi-node cell's directory may be here by mistake, and is left untouched.
-Found open_whosever(const Config& config) {
+Found open_as_owner(const Config& config) {
   try {
     return {open_store(config), config.id, std::nullopt};
   } catch (const store::OtherOwner& other) {
@@ -144,7 +144,7 @@ Config as_started_in(Config config, const std::string& dir) {
 // Archives the cell in the former directory and returns "" if it is unused. Otherwise describes it.
 std::string put_aside_if_unused(const Config& former) {
   try {
-    Found found = open_whosever(former);
+    Found found = open_as_owner(former);
     apply_all(former, found);
     const bool is_founded = found.opened.recovered.founding != base::FoundingState::kEmpty;
     if (is_founded && !is_alone(found)) return "the data of a member of a multi-node cell";
@@ -185,7 +185,7 @@ OpenedStore open_configured(Config& config) {
   config.given_out = std::max({leave_former_directory(config, config.service_dir),
                                leave_former_directory(config, config.earlier_data_dir),
                                store::finish_putting_aside(config.data_dir)});
-  Found found = open_whosever(config);
+  Found found = open_as_owner(config);
   note_data_home(config);
   const bool is_empty = found.opened.recovered.founding == base::FoundingState::kEmpty;
   if (is_empty && !found.other) {
@@ -214,7 +214,7 @@ OpenedStore open_configured(Config& config) {
 void give_up_cell(Config config) {
   require_data(config, "--give-up-cell");
   config.given_out = store::finish_putting_aside(config.data_dir);
-  Found found = open_whosever(config);
+  Found found = open_as_owner(config);
   apply_all(config, found);
   if (!is_alone(found)) {
     throw store::StoreError(Kind::kForeign,
