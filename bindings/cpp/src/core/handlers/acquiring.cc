@@ -10,7 +10,7 @@ namespace holdfast::client::acquiring {
 
 namespace {
 
-constexpr uint64_t kLongestAheadMs = 60'000;  // of TTL and lock-delay together
+constexpr uint64_t kLongestAheadMs = 60'000;  // max TTL plus lock-delay for pipelining
 
 bool waits(const std::optional<base::Duration>& timeout) {
   return !timeout || timeout->ns > 0;
@@ -21,13 +21,13 @@ void set_timeout(CoreState& s, Op& op, const std::optional<base::Duration>& time
   if (op.wait && timeout) {
     if (timeout->ns < base::kNever.ns - s.now.ns) s.calls.set_deadline(op, s.now + *timeout);
   } else if (!op.wait || op.session == 0) {
-    // The end of a session bounds its waits. The core doesn't know the end of a bare lease.
+    // A session's waits end when it is lost. A bare lease has no known deadline, so use a timeout.
     s.calls.set_deadline(op, s.timeout());
     op.deadline_until_sent = op.wait;
   }
 }
 
-// All but lease and holder. Waits may give the agent another number.
+// Builds the command, except for its lease and holder. Waits may later change the agent number.
 locks::Acquire take_command(AcquireCall& call) {
   locks::Acquire body{.lease = {},
                       .holder = {},
@@ -36,15 +36,15 @@ locks::Acquire take_command(AcquireCall& call) {
                       .wait = waits(call.timeout),
                       .reason = std::move(call.reason),
                       .value = std::move(call.value)};
-  // The cell shows one end for all of the locks: the last.
+  // The command has one max_hold for all its locks, so send the longest.
   for (const HoldTerms& terms : call.terms) {
     body.max_hold_ms = std::max(body.max_hold_ms, terms.max_hold_ms);
   }
   return body;
 }
 
-// The op that went ahead, if it asks for just this. Otherwise it is given up first, so that the new
-// one doesn't wait behind it.
+// Returns the session's pipelined acquire if it matches `wanted`. One that doesn't match is
+// cancelled, so that the new acquire doesn't queue behind it.
 Op* take_up_first(CoreState& s, Session& session, const locks::Acquire& wanted, Effects& fx) {
   Op* first = s.calls.find(session.first);
   if (first == nullptr) return nullptr;
@@ -80,9 +80,9 @@ Granted make_holds(CoreState& s, Op& op, locks::Granted& answer) {
   return granted;
 }
 
-// The acquire came through, but its caller has given up. The caller waits for the releases.
+// Releases a grant that arrived after its caller gave up. The caller waits for the releases.
 void return_late_grant(CoreState& s, Op& op, const std::vector<base::Token>& tokens) {
-  if (op.session != 0 && s.sessions.find_alive(op.session) == nullptr) return;  // it ends anyway
+  if (op.session != 0 && s.sessions.find_alive(op.session) == nullptr) return;  // already ending
   const auto& body = op.body<locks::Acquire>();
   const size_t count = HF_MUTANT(first_of_several_back) ? 1 : tokens.size();
   for (size_t i = 0; i < count; ++i) {
@@ -104,7 +104,7 @@ void check_grant(CoreState& s, Op& acquire, GrantCheck check) {
   acquire.check = op.id;
 }
 
-// The op holds nothing, now or later.
+// Completes a cancelled op, once it is certain that the op holds no lock and never will.
 void end_given_up(CoreState& s, Op& op, Effects& fx) {
   const GivenUp* given_up = op.find<GivenUp>();
   if (given_up != nullptr && given_up->failure) return s.conclude(op, *given_up->failure, fx);
@@ -139,8 +139,8 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
   return op->id;
 }
 
-// If the open fails, closing the lease ends the acquire too. But a minimum hold would outlast that,
-// and a client whose cancel doesn't arrive leaves the lock taken until the lease is over.
+// If the open fails, closing the lease also undoes the acquire. Don't pipeline with a minimum hold,
+// which survives the close, or with a long lease, which keeps the lock if the cancel is lost.
 CallId ask_ahead(CoreState& s, Op& open, AcquireCall call) {
   const auto& lease = open.body<locks::OpenLease>();
   const bool is_long = lease.ttl_ms + lease.lock_delay_ms > kLongestAheadMs;
@@ -186,7 +186,7 @@ CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx) {
 }
 
 void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx) {
-  // The caller hears of a conversion even if its time was up: the hold has another token now.
+  // Report a conversion even after its timeout, because the hold now has a new token.
   if (op.kind == OpKind::kConvert) {
     s.holds.on_converted(*s.waits.of(op).hold, answer.tokens[0], op.body<locks::Convert>().mode);
     return s.conclude(op, Granted{answer.tokens}, fx);
@@ -195,15 +195,15 @@ void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx) {
     const Session* session = s.sessions.find(op.session);
     const bool is_suspended =
         session != nullptr && session->is_suspended && !HF_MUTANT(granted_while_suspended);
-    // A renewal has told of a loss since the acquire began, and it may be the loss of this grant.
+    // A renewal has reported a lost hold since the acquire began, and it may be this grant.
     const bool is_in_doubt =
         session != nullptr && op.losses < session->losses && !HF_MUTANT(forced_grant_handed_out);
     if (!is_suspended && !is_in_doubt) return s.conclude(op, make_holds(s, op, answer), fx);
     if (is_in_doubt && s.calls.find(op.check) == nullptr) {
       check_grant(s, op, {op.id, answer.tokens, session->losses});
     }
-    // G12: the caller would begin its work with a grant that isn't held. The cell keeps the answer
-    // for a later copy (G7).
+    // G12: don't let the caller start work with a grant that may not be held. Retry later: the cell
+    // returns the stored response again (G7).
     if (!op.is_given_up()) return s.outbox.pause(op, s.now);
   }
   if (HF_MUTANT(late_grant_kept)) return end_given_up(s, op, fx);
@@ -221,7 +221,7 @@ void on_grant_checked(CoreState& s, Op& op, const Response& response, Effects& f
     const std::string& lock = acquire->body<locks::Acquire>().locks[check.index].name;
     const Failure why = lock_lost(lock, kByForce);
     fx.log(LogLevel::warning, loss_record(lock, check.tokens[check.index], kByForce));
-    if (acquire->ref != 0) give_up(s, *acquire, {why});  // that gives its other locks back
+    if (acquire->ref != 0) give_up(s, *acquire, {why});  // this releases its other locks
   } else if (++check.index < check.tokens.size()) {
     check_grant(s, *acquire, std::move(check));
   } else {
@@ -247,7 +247,7 @@ void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   s.conclude(op, to_failure(error), fx);
 }
 
-// -- giving up ------------------------------------------------------------------------------------
+// -- cancelling -----------------------------------------------------------------------------------
 
 void cancel(CoreState& s, Op& op, Effects& fx) {
   const Failure why{Code::cancelled, "the wait was cancelled"};
@@ -261,7 +261,7 @@ void cancel(CoreState& s, Op& op, Effects& fx) {
 void give_up(CoreState& s, Op& op, GivenUp why) {
   HF_ASSERT(op.may_queue() && op.attempts > 0 && !op.is_given_up());
   if (op.kind == OpKind::kAcquire) s.waits.begin_giving_up(op, op.body<locks::Acquire>());
-  s.outbox.withdraw(op);  // the answer to the cancel settles the op, so it isn't sent again
+  s.outbox.withdraw(op);  // don't resend the op: the cancel's response decides its outcome
   s.calls.set_resend(op, base::kNever);
   if (op.kind == OpKind::kConvert) {
     s.calls.set_deadline(op, base::kNever);
@@ -276,7 +276,7 @@ void give_up(CoreState& s, Op& op, GivenUp why) {
   op.context = std::move(why);
 }
 
-// If the cell had answered the wait before, the cancel gets that answer.
+// If the cell had already responded to the wait, the cancel receives that same response.
 void on_cancel_answer(CoreState& s, Op& cancel, locks::Answer& answer, Effects& fx) {
   Op* op = s.calls.find(cancel.find<Cancelling>()->wait);
   s.finish(cancel, fx);
@@ -287,8 +287,8 @@ void on_cancel_answer(CoreState& s, Op& cancel, locks::Answer& answer, Effects& 
   end_given_up(s, *op, fx);
 }
 
-// The caller hears when the last of several locks is back. Any of them may be the last: a limit may
-// have refused its release at first.
+// The caller is completed only when all locks of the late grant are released, so pass it on to any
+// remaining release. They can finish in any order, because a limit may have forced one to retry.
 void on_given_back(CoreState& s, Op& op, Effects& fx) {
   s.calls.for_each([&](Op& other) {
     if (op.ref == 0 || &other == &op || other.kind != OpKind::kRelease) return;

@@ -1,31 +1,31 @@
-// Acquires and conversions: asking, the grant, and giving up.
+// Acquires and conversions: sending the request, handling the grant, and cancelling.
 //
-// The cell may grant a wait at any moment. So the caller hears "not acquired" only after the cell
-// has answered a CancelWait, and after a grant that came too late is back (G7).
+// The cell may grant a wait at any moment. So a cancelled wait returns NotAcquired only after the
+// cell has responded to a CancelWait, and any late grant has been released (G7).
 #pragma once
 
 #include "bindings/cpp/src/core/handlers/core_state.h"
 
 namespace holdfast::client::acquiring {
 
-// Both return 0 if they have refused the call.
+// Both return the op's ID, or 0 if they have rejected the call.
 CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx);
 CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx);
-// Sends the first acquire of a session behind its open. acquire() takes it up.
+// Pipelines a session's first acquire with its open. A later acquire() call takes over the op.
 CallId ask_ahead(CoreState& s, Op& open, AcquireCall call);
 void cancel_ahead(CoreState& s, Op& first, Effects& fx);
-// Cancels that acquire, since nobody has taken it up.
+// Cancels the session's pipelined acquire, which no acquire() call has taken over.
 void give_up_first(CoreState& s, Session& session, Effects& fx);
 void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx);
 void on_grant_checked(CoreState& s, Op& op, const Response& response, Effects& fx);
 void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx);
 
-// Also ends a read, which needs no word from the cell.
+// Also cancels a read, which completes at once without contacting the cell.
 void cancel(CoreState& s, Op& op, Effects& fx);
-// Cancels an op that was sent, and isn't given up yet.
+// Submits a CancelWait for an op that has been sent and is not already being cancelled.
 void give_up(CoreState& s, Op& op, GivenUp why);
 void on_cancel_answer(CoreState& s, Op& cancel, locks::Answer& answer, Effects& fx);
-// A release of a late grant is over.
+// Handles the completed release of a grant that arrived after its acquire was cancelled.
 void on_given_back(CoreState& s, Op& op, Effects& fx);
 
 }  // namespace holdfast::client::acquiring

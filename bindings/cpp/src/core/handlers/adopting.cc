@@ -14,7 +14,7 @@ std::optional<Failure> refuse_adoption(CoreState& s, const AdoptCall& call) {
     is_adopting |= adoption != nullptr && op.ref != 0 && adoption->lease.lease == call.lease;
   });
   if (is_adopting) return Failure{Code::conflict, "this process is already adopting the lease"};
-  // A session of this process must not end for a call that the cell would refuse.
+  // Check the secret here, so that an adoption that must fail doesn't end this process's session.
   bool is_wrong = false;
   s.sessions.for_each_alive([&](const Session& session) {
     is_wrong |= session.lease == call.lease && session.secret != call.secret;
@@ -25,7 +25,7 @@ std::optional<Failure> refuse_adoption(CoreState& s, const AdoptCall& call) {
   return std::nullopt;
 }
 
-// The caller and the adoption go on to the next step.
+// Moves the caller and the adoption's state to the op of the next step.
 void pass_on(CoreState& s, Op& op, Op& next, Effects& fx) {
   next.ref = std::exchange(op.ref, 0);
   next.context = std::move(op.context);
@@ -34,8 +34,9 @@ void pass_on(CoreState& s, Op& op, Op& next, Effects& fx) {
 
 }  // namespace
 
-// Once the lease is adopted, the cell refuses all that this process asked under it before
-// (LockTable::State::lease_for). So its former sessions end here, and one adoption runs at a time.
+// After an adoption, the cell rejects this process's earlier requests under the lease
+// (LockTable::State::lease_for). So its existing sessions for the lease are lost here, and only one
+// adoption of a lease may run at a time.
 void adopt(CoreState& s, Ref ref, AdoptCall call, Effects& fx) {
   if (auto refusal = refuse_adoption(s, call)) return fx.complete(ref, std::move(*refusal));
   s.sessions.for_each_alive([&](const Session& session) {
@@ -57,7 +58,7 @@ void on_adopted(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& 
 
 void on_time_left(CoreState& s, Op& op, base::Duration left, Effects& fx) {
   Adoption& adoption = *op.find<Adoption>();
-  // `left` is by the leader's clock; 2ε covers the difference of two clocks' rates.
+  // `left` was measured on the leader's clock. Add 2ε for the drift between two clocks.
   const auto belief = left + left * 2 * base::kDriftPerMille / 1000 + base::Duration::from_ms(1);
   adoption.usable_from = HF_MUTANT(adopted_at_once) ? s.now : s.now + belief;
   const RenewRequest request{{adoption.lease.lease}, s.numbers.client()};
@@ -67,14 +68,14 @@ void on_time_left(CoreState& s, Op& op, base::Duration left, Effects& fx) {
 void on_renewed(CoreState& s, Op& op, base::Instant sent, Effects& fx) {
   const Adoption& adoption = *op.find<Adoption>();
   Session& session = s.sessions.add(adoption.lease, sent, adoption.renew_by_hand, s.now);
-  s.sessions.renew_by_hand(session, false, s.now);  // the program can't before it has the session
+  s.sessions.renew_by_hand(session, false, s.now);  // the program has no session to renew yet
   pass_on(s, op, s.make(OpKind::kAdopted, 0, session.id, adoption.usable_from), fx);
 }
 
 void on_usable(CoreState& s, Op& op, Effects& fx) {
   const Adoption& adoption = *op.find<Adoption>();
   Session* session = s.sessions.find_alive(op.session);
-  // Nobody listens for its loss yet. So a session that is over by now must not be handed out.
+  // No on_lost callback is set yet, so the caller would never learn that the session has expired.
   if (session == nullptr || session->deadline <= s.now) {
     return s.conclude(
         op, Failure{Code::lease_lost, "can't take over the lease: it expired or was closed"}, fx);

@@ -1,11 +1,11 @@
-// Adopting a lease: a session for a living lease that another client had.
+// Adopting a lease: creating a session for a live lease that belonged to another client.
 //
-// The former owner may believe in the lease as long as its last renewal allows, and learns only at
-// the next renewal that the lease is gone. So an adoption has four steps:
-//   1. Take the lease over. That ends the renewals of the former owner.
-//   2. Ask the leader how long the lease has left. That time bounds the former belief.
-//   3. Renew the lease, and go on renewing it as a session.
-//   4. Hand the session to the caller when that time is over (G4).
+// The former owner may rely on the lease until the deadline of its last renewal, and learns of the
+// adoption only at its next renewal. So an adoption has four steps:
+//   1. Take over the lease. From then on, the former owner's renewals fail.
+//   2. Ask the leader for the lease's remaining time, which bounds the former owner's deadline.
+//   3. Renew the lease, and keep renewing it as a session.
+//   4. Return the session to the caller once that remaining time has passed (G4).
 #pragma once
 
 #include "bindings/cpp/src/core/handlers/core_state.h"

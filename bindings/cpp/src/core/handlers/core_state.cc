@@ -28,7 +28,7 @@ void complete(Op& op, Outcome outcome, Effects& fx) {
 
 void CoreState::finish(Op& op, Effects& fx) {
   HF_ASSERT(op.ref == 0);
-  // A cancel that was sent stays: its number needs an answer.
+  // A cancel that was already sent must stay until its request number gets a response.
   if (Op* cancel = cancel_of(op); cancel != nullptr && cancel->attempts == 0) finish(*cancel, fx);
   if (Op* first = first_of(op)) finish(*first, fx);
   outbox.recall(op, fx);
@@ -54,7 +54,7 @@ Op* CoreState::first_of(Op& op) {
   return opening != nullptr ? calls.find(opening->first) : nullptr;
 }
 
-// Under a bare lease the caller repeats a release itself, but not that of a grant it never saw.
+// Under a bare lease the caller retries releases itself, except for a grant that it never received.
 bool is_owed(const Op& op) {
   if (HF_MUTANT(unsent_release_dropped)) return false;
   if (const auto* cancel = std::get_if<Cancelling>(&op.context)) return cancel->wait == 0;

@@ -1,7 +1,7 @@
-// CoreState: the parts of one Core, and the beginning and the end of every op.
+// CoreState: the components of one Core, and the functions that create and finish every op.
 //
-// Each part owns its state. A handler passes one event to the parts, and does what they return.
-// Among the handlers, calls go one way:
+// Each component owns its state. A handler passes an event to the components, and acts on their
+// results. Handlers call each other only in this direction:
 //
 //   responses, deadlines, stopping -> sending, adopting, releasing -> acquiring, renewing
 //   -> leasing -> reporting
@@ -24,17 +24,17 @@ struct CoreState {
 
   const Options options;
   base::Random random;
-  base::Instant now;  // of the present event
+  base::Instant now;  // the time of the current event
 
-  Router router{options.endpoints, random, options.named_cell};  // which node of our cell leads
+  Router router{options.endpoints, random, options.named_cell};  // finds the cell's leader
   Surveys surveys{router};                                       // the status of all members
-  Lifeline lifeline{router};                          // the way of renewals past bulk (G11)
+  Lifeline lifeline{router};                          // renewals during large transfers (G11)
   Sessions sessions;                                  // renewals and local deadlines (G4)
-  Calls calls;                                        // the ops under way, and their timers
-  Numbers numbers;                                    // exactly once (G7)
-  Outbox outbox{calls, numbers, router, lifeline};    // what is sent when; room at the cell
-  Agents agents{random};                              // the numbers of agents and holders
-  Waits waits{calls, outbox, agents, options.crowd};  // acquires that are kept back
+  Calls calls;                                        // the ops in progress, and their timers
+  Numbers numbers;                                    // exactly-once execution (G7)
+  Outbox outbox{calls, numbers, router, lifeline};    // send queues and flow control
+  Agents agents{random};                              // agent numbers and holder IDs
+  Waits waits{calls, outbox, agents, options.crowd};  // acquires that are held back
   Holds holds{agents};                                // whether a grant is still held (G4)
   Causes causes{router};                              // explanations of errors and losses
   uint64_t reported_leader = 0;  // the node that the log last named as the leader
@@ -45,15 +45,15 @@ struct CoreState {
     bool is_over = false;
   } stop;
 
-  base::Instant timeout() const { return now + options.request_timeout; }  // of an ordinary call
-  // Appends each endpoint and its error to the message of a call that has run out of time.
+  base::Instant timeout() const { return now + options.request_timeout; }  // a call's deadline
+  // Appends each endpoint and its error to the message of a call that has timed out.
   std::string with_outage(const std::string& message) const;
-  // The session, if it lives. Otherwise this completes the call with lease_lost.
+  // Returns the session if it is alive. Otherwise fails the call with lease_lost, and returns null.
   Session* living(SessionId id, Ref ref, Effects& fx);
 
-  // The op keeps its session known, also after the session has ended. Session 0: none.
+  // Creates an op. It retains its session, if that isn't 0, even after the session has ended.
   Op& make(OpKind kind, Ref ref, SessionId session, base::Instant deadline);
-  // Makes an op and queues it. `body` is that of a command, or a request.
+  // Creates an op and queues it. `body` is either a command's body or a request.
   template <class Body>
   Op& submit(OpKind kind, Ref ref, SessionId session, base::Instant deadline, Body body) {
     Op& op = make(kind, ref, session, deadline);
@@ -65,18 +65,18 @@ struct CoreState {
     outbox.submit(op);
     return op;
   }
-  void finish(Op& op, Effects& fx);                     // forgets an op that has no caller
+  void finish(Op& op, Effects& fx);                     // removes an op that has no caller
   void conclude(Op& op, Outcome outcome, Effects& fx);  // complete() and finish()
-  Op* cancel_of(Op& op);  // the kCancelWait that is under way for this op, or null
-  Op* first_of(Op& op);   // the kAcquire that goes ahead with this opening, or null
+  Op* cancel_of(Op& op);  // the pending kCancelWait for this op, or null
+  Op* first_of(Op& op);   // the kAcquire that is pipelined with this open, or null
 
   void check_invariants();
 };
 
-// Answers the caller, if the op still has one. The op goes on without it.
+// Returns the outcome to the op's caller, if it still has one. The op itself continues.
 void complete(Op& op, Outcome outcome, Effects& fx);
-// The core sees such an op through, also without a caller, and also if it couldn't be sent yet: a
-// program doesn't give a lock back twice.
+// Whether the core must carry out the op even if its caller has gone and it is still unsent. This
+// applies to the releases, closes and cancels that the program won't retry itself.
 bool is_owed(const Op& op);
 
 }  // namespace holdfast::client

@@ -11,16 +11,16 @@ namespace holdfast::client::deadlines {
 namespace {
 
 Failure out_of_time(const CoreState& s, const Op& op) {
-  // These are sent like reads, but the leader carries them out even after their caller has gone.
+  // These requests are sent like reads, but the leader executes them even if their caller has gone.
   const bool is_admin = std::holds_alternative<MemberRequest>(op.request) ||
                         std::holds_alternative<TransferRequest>(op.request);
   const bool may_happen = (op.is_mutation() || is_admin) && (op.attempts > 0 || is_owed(op));
   if (auto refusal = s.router.refusal(); refusal && !may_happen) return std::move(*refusal);
   std::string unknown = may_happen ? "; the outcome is unknown" : "";
   if (may_happen && is_admin) unknown += ": the change may still take effect";
-  // If the op is unsent although there is a leader, it waits behind one that has no answer.
-  // A leader that is doubted during a large transfer is more likely slow than gone, until its
-  // connection is overdue.
+  // Blame the leader if one is known: an unsent op is then queued behind an unanswered one. During
+  // a large transfer, an unresponsive leader is more likely slow than dead, so it still counts as
+  // the leader until its connection is overdue.
   const KnownNode* node = s.router.presumed_node();
   const bool is_in_time = node != nullptr && s.router.node_of(node->connection).has_value();
   const bool is_transfer =
@@ -42,7 +42,7 @@ void go_on_alone(CoreState& s, Op& op, base::Instant until, Effects& fx) {
 }
 
 void on_wait_over(CoreState& s, Op& op, Effects& fx) {
-  // Other waits of this client were in its way, not the cell's silence.
+  // The op was held back by this client's other waits, not by an outage, so report NotAcquired.
   const bool lacks_room = op.queued && op.attempts == 0 && op.wait && !op.deadline_until_sent &&
                           s.outbox.holds_back_waits();
   if (lacks_room || s.waits.is_in_line(op)) return s.conclude(op, NotAcquired{}, fx);
@@ -53,7 +53,7 @@ void on_wait_over(CoreState& s, Op& op, Effects& fx) {
   if (HF_MUTANT(wait_left_behind)) return s.conclude(op, NotAcquired{}, fx);
   if (!op.is_given_up()) return acquiring::give_up(s, op, {});
   if (HF_MUTANT(unknown_told_as_no)) complete(op, NotAcquired{}, fx);
-  go_on_alone(s, op, base::kNever, fx);  // until the cancel is answered, or the lease is over
+  go_on_alone(s, op, base::kNever, fx);  // until the cancel gets a response or the lease expires
 }
 
 }  // namespace
@@ -69,7 +69,7 @@ void on_deadline(CoreState& s, Op& op, Effects& fx) {
   if (op.find<Ahead>()) return acquiring::give_up_first(s, *s.sessions.find(op.session), fx);
   if (op.may_queue()) return on_wait_over(s, op, fx);
   if (op.ref != 0 && is_owed(op)) {
-    // The lease of a release is still being renewed, so its hold would stay for ever.
+    // A release never times out: its lease is still being renewed, so the lock would stay held.
     if (op.kind == OpKind::kRelease) return go_on_alone(s, op, base::kNever, fx);
     return go_on_alone(s, op, leasing::surely_over(s, s.sessions.find(op.session)->ttl), fx);
   }

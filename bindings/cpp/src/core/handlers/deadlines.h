@@ -1,4 +1,4 @@
-// An op's time is up: what its caller hears, and whether the op goes on without the caller.
+// Handles an op's timeout: which error its caller gets, and whether the op continues without it.
 #pragma once
 
 #include "bindings/cpp/src/core/handlers/core_state.h"

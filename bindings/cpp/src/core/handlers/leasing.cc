@@ -9,8 +9,8 @@ namespace holdfast::client::leasing {
 
 namespace {
 
-// Ends a living session and its holds, and calls `end_op` for each of its ops. The caller lets go
-// of the session afterwards.
+// Ends a live session and its holds, and calls `end_op` for each of its ops. This retains the
+// session, so the caller must call let_go() afterwards.
 template <class EndOp>
 void end_session(CoreState& s, Session& session, SessionEvent event, Effects& fx, EndOp end_op) {
   if (Op* first = s.calls.find(session.first)) s.finish(*first, fx);
@@ -26,8 +26,8 @@ void end_session(CoreState& s, Session& session, SessionEvent event, Effects& fx
   });
 }
 
-// The lease may live on, and the cell is not told. The core follows each op that it has sent until
-// the answer comes or the lease is surely over, so that the op's number is settled.
+// Ends a session without telling the cell, so the lease may stay alive. Each op that was sent is
+// kept until it gets a response or the lease has certainly expired, to settle its request number.
 void abandon(CoreState& s, Session& session, SessionEvent event, const Failure& why, Effects& fx) {
   end_session(s, session, std::move(event), fx, [&](Op& op) {
     const bool is_release = op.kind == OpKind::kRelease && !op.is_given_up();
@@ -42,10 +42,10 @@ base::Duration ttl_counted_by(const Opening& opening) {
   return counted_ttl(opening.lease.ttl_ms, opening.keep && opening.lease.drop_on_disconnect);
 }
 
-// The session's caller takes it up in this turn, or its time is over.
+// Moves the pipelined acquire to the session. It times out unless the caller takes it over at once.
 void pass_on_first(CoreState& s, Opening& opening, Session& session) {
   Op* first = s.calls.find(opening.first);
-  if (first == nullptr || first->attempts == 0) return;  // it ends with the open
+  if (first == nullptr || first->attempts == 0) return;  // it is finished along with the open
   session.first = std::exchange(opening.first, 0);
   first->session = session.id;
   s.sessions.retain(session.id);
@@ -90,8 +90,9 @@ Op& open(CoreState& s, Ref ref, OpenCall call) {
   return op;
 }
 
-// G11: a new open would be as slow as this one. The first timeout needs a leader, so a cell without
-// one fails as soon as in any other call. After that, the open outlasts a failover.
+// G11: extend a slow open, because a new one would be just as slow. The first extension requires a
+// leader, so that a leaderless cell fails as quickly as in any other call. Later extensions
+// tolerate one timeout without a leader, so that the open survives a failover.
 bool prolong_open(CoreState& s, Op& op) {
   Opening& opening = *op.find<Opening>();
   const bool has_leader = s.router.leader() != 0;
@@ -102,8 +103,8 @@ bool prolong_open(CoreState& s, Op& op) {
   return true;
 }
 
-// If the answer still comes, the core closes the lease. But the program may have ended by then, and
-// an acquire that went ahead would keep its lock for a TTL. So a cancel follows at once.
+// If the response still arrives, the core closes the lease. But the program may have exited by
+// then, and a pipelined acquire would keep its lock for a TTL. So the open is cancelled at once.
 void give_up_open(CoreState& s, Op& op, Failure why, Effects& fx) {
   complete(op, std::move(why), fx);
   if (op.kind == OpKind::kRenew) return give_up_opened(s, op, fx);
@@ -122,7 +123,7 @@ void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& f
   const bool is_late = s.now - since > ttl_counted_by(opening) / 2;
   if (op.ref == 0 || !is_late || HF_MUTANT(late_open_is_not_renewed))
     return hand_out(s, op, since, fx);
-  // G4: slow disks have used up what the client may count on. A renewal needs no disk (L1).
+  // G4: the slow commit has used up over half of the TTL. Renew first, which needs no disk (L1).
   Op& renewal = s.submit(OpKind::kRenew, std::exchange(op.ref, 0), 0, op.deadline,
                          RenewRequest{{lease.lease}, s.numbers.client()});
   if (Op* first = s.first_of(op)) first->context = Ahead{renewal.id};
@@ -138,7 +139,7 @@ void on_first_renewal(CoreState& s, Op& op, const RenewResponse& response, base:
   give_up_opened(s, op, fx);
 }
 
-// Nobody can use the lease. Closing it spares others the wait for its end.
+// Closes a lease that nobody can use, so that other clients don't have to wait for it to expire.
 void give_up_opened(CoreState& s, Op& op, Effects& fx) {
   const locks::LeaseOpened& lease = op.find<Opening>()->lease;
   const base::Instant until = surely_over(s, ttl_of(lease.ttl_ms));
@@ -161,7 +162,7 @@ void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effec
   if (session == nullptr) return fx.complete(ref, Done{});  // closing twice is fine
   const base::Instant over = surely_over(s, session->ttl);
   end_session(s, *session, {session->id, Closed{}}, fx, [&](Op& op) {
-    if (op.kind == OpKind::kRelease) return;  // it ends well either way
+    if (op.kind == OpKind::kRelease) return;  // let it finish: the lock is released either way
     complete(op, Failure{Code::lease_lost, "the session was closed"}, fx);
     op.attempts == 0 ? s.finish(op, fx) : s.calls.set_deadline(op, over);
   });
@@ -175,9 +176,9 @@ void detach(CoreState& s, SessionId id, Effects& fx) {
   if (Session* session = s.sessions.find_alive(id)) abandon(s, *session, {id, Closed{}}, why, fx);
 }
 
-// The core doesn't close a lost lease, because its locks would pass on at once. The lease has to
-// expire: then the lock-delay shields the holder's last writes, and no other process that counts on
-// the lease loses it early.
+// The core doesn't close a lost lease, because its locks would be granted to others at once. If the
+// lease expires instead, the lock-delay protects the holder's last writes, and other processes that
+// rely on the lease don't lose it early.
 void lose(CoreState& s, SessionId id, Failure why, Effects& fx) {
   Session* session = s.sessions.find_alive(id);
   if (session == nullptr) return;

@@ -38,7 +38,7 @@ void release_converted(CoreState& s, Effects& fx) {
   if (!releases.empty()) s.waits.submit_settled();
 }
 
-// G12: in a session that rides out, the caller waits to hear whether the lock was its own.
+// G12: if the session rides out outages, wait longer, so the caller learns if it held the lock.
 Op& submit(CoreState& s, Ref ref, SessionId id, locks::Release body) {
   const Session* session = s.sessions.find(id);
   const bool rides_out = session != nullptr && session->ride_out.ns > 0;
@@ -57,11 +57,11 @@ void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   if (session == nullptr || (!is_lease_over && error.code != base::ErrorCode::kNotHeld)) {
     return s.conclude(op, to_failure(error), fx);
   }
-  // Before the session's deadline, the lease can only have been closed, which released the lock. Or
-  // it was adopted, and holds on.
+  // A lease that is gone before the session's deadline was either closed, which released the lock,
+  // or adopted, in which case the lock is still held.
   const bool is_adopted = detail_of(error, "adopted").has_value();
   if (is_lease_over && s.now < session->deadline && !is_adopted) return s.conclude(op, Done{}, fx);
-  // The core releases a grant once. So somebody else has ended this hold.
+  // The core releases each grant only once, so the lock was lost before this release.
   const auto& release = op.body<locks::Release>();
   if (is_lease_over) return s.conclude(op, lock_lost(release.lock, error.message), fx);
   if (!op.is_of_lost_hold)

@@ -10,7 +10,7 @@ namespace holdfast::client::renewing {
 
 namespace {
 
-// A renewal's share of the ttl that may pass in silence before the leader is doubted.
+// The router checks on the leader if a renewal is unanswered for the TTL divided by this.
 constexpr int64_t kPatienceParts = 8;
 constexpr base::Duration kMinPatience = base::Duration::from_ms(50);
 
@@ -34,7 +34,7 @@ bool count_renewal(CoreState& s, Session& session, base::Instant sent, Effects& 
   return true;
 }
 
-// The response says that the session's lease, its entry `i`, is alive.
+// Extends a session whose lease, entry `i` of the response, is reported as alive.
 void extend(CoreState& s, Session& session, const RenewResponse& response, size_t i,
             base::Instant sent, Effects& fx) {
   HoldCounts counts;
@@ -43,20 +43,21 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   session.losses = std::max(session.losses, counts.losses);
   Check open{s.holds.doubts(session.id, counts, sent)};
   const auto check = [&] { check_holds(s, LeaseRequest{session.lease}, std::move(open)); };
-  // G12: a hold may have been taken by force long ago, and have another holder. It must not count
-  // again for the round trip that finds that out. So a later renewal resumes the session.
+  // G12: a hold may have been released by force during the suspension, and have a new holder. It
+  // must not appear held while that is checked, so only a later renewal resumes the session.
   const bool was_suspended = session.is_suspended;
   if (was_suspended && !s.holds.all_stand(session.id, counts) && !HF_MUTANT(resumed_unchecked)) {
     return check();
   }
-  // L7: the lock-delay runs already, and the check's answer may never come.
+  // L7: a forced release has already started the lock-delay, and the check may never get a
+  // response. So the renewal counts only after the check.
   if (!was_suspended && session.may_have_lock_delay && !open.doubts.empty() &&
       !HF_MUTANT(doubted_hold_renewed)) {
     open.renewal = sent;
     return check();
   }
   if (!count_renewal(s, session, sent, fx)) return;
-  // A7: the lease was opened before the cell knew names. Its secret proves that it is ours.
+  // A7: the lease predates authentication. Attach our identity, using the lease's secret as proof.
   const bool is_unnamed = i < response.unnamed.size() && response.unnamed[i];
   if (is_unnamed && s.sessions.begin_claim(session, s.now, s.timeout())) {
     s.submit(OpKind::kCommand, 0, session.id, s.timeout(),
@@ -67,8 +68,8 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   check();
 }
 
-// The lease's list of holds has come. If it is cut, asking about each other hold could take longer
-// than the lease has.
+// Applies a deferred renewal once the lease's list of holds has arrived. A truncated list is
+// enough, because checking each omitted hold could take longer than the lease has left.
 void extend_checked(CoreState& s, const Check& check, const LeaseInfo& lease, Effects& fx) {
   const Doubt& first = check.doubts.front();
   Session* session = s.sessions.find_alive(first.hold->session());
@@ -102,13 +103,14 @@ void renew_due(CoreState& s, Effects& fx) {
     Sessions::Batch batch = s.sessions.take_due(s.now);
     const auto patience = std::clamp(batch.least_ttl / kPatienceParts, kMinPatience, kPatience);
     const auto send = [&](Sessions::Batch sent, ConnectionId connection) {
-      // Until then its connection may still save a lease.
+      // Keep the op for the longest TTL, because until then its connection may still save a lease.
       Op& op = s.make(OpKind::kRenew, 0, 0, s.now + s.sessions.longest_ttl());
       op.request = RenewRequest{std::move(sent.leases), s.numbers.client()};
       op.context = Renewal{std::move(sent.sessions)};
       s.outbox.transmit(op, connection, patience, s.now, fx);
     };
-    // Either connection may have died without a word.
+    // Either connection may have died silently. So also renew on the leader's connection if the
+    // lifeline is late, and on a kept lifeline.
     const ConnectionId leader = s.router.presumed_leader();
     if (leader != 0 && s.lifeline.is_late(patience, s.now)) send(batch, leader);
     if (s.lifeline.kept() != 0) send(batch, s.lifeline.kept());

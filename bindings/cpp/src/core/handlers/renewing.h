@@ -1,4 +1,4 @@
-// Renewing leases, changing their TTL, and tracing the losses by force that a renewal reveals.
+// Renewing leases, changing their TTL, and identifying the holds that were released by force.
 #pragma once
 
 #include "bindings/cpp/src/core/handlers/core_state.h"
@@ -8,10 +8,10 @@ namespace holdfast::client::renewing {
 void renew(CoreState& s, Ref ref, const LeaseName& name, Effects& fx);
 void renew_all(CoreState& s, Ref ref, Effects& fx);
 void renew_due(CoreState& s, Effects& fx);
-// `sent`: the instant from which the renewal counts.
+// `sent`: when the renewal was sent. The session's new deadline counts from then.
 void on_renewed(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,
                 Effects& fx);
-// The sessions of this renewal are due again at `again`.
+// Schedules the next renewal of this op's sessions for `again`.
 void on_unanswered(CoreState& s, Op& op, base::Instant again);
 void on_checked(CoreState& s, Op& op, const Response& response, Effects& fx);
 

@@ -8,11 +8,11 @@ namespace holdfast::client::reporting {
 
 namespace {
 
-// "lease 1f4 with 'a', 'b'"
+// Describes a session for the log: "lease 1f4 with 'a', 'b'".
 std::string subject(CoreState& s, const Session& session) {
   const std::string lease = "lease " + base::lease_text(session.lease);
   std::string names = s.holds.names_of(session.id);
-  // The program's last lock is at stake until the cell has confirmed its release.
+  // If the session has no holds, name a lock whose release the cell hasn't confirmed yet.
   if (names.empty() && session.users > 0 && s.calls.count(OpKind::kRelease) > 0) {
     s.calls.for_each([&](const Op& op) {
       if (op.session != session.id || op.kind != OpKind::kRelease) return;

@@ -12,16 +12,16 @@ void on_jeopardy(CoreState& s, const Session& session, Effects& fx);
 void on_suspended(CoreState& s, const Session& session, Effects& fx);
 // A renewal has ended the session's jeopardy or suspension.
 void on_recovered(CoreState& s, const Session& session, Effects& fx);
-// Call it while the session still has its holds.
+// Call this before the session's holds are removed, because the record lists them.
 void on_lost(CoreState& s, const Session& session, const Failure& why, Effects& fx);
 
 // -- nodes ----------------------------------------------------------------------------------------
-// Calls go to the leader over another connection from now on.
+// Call this when the connection to the leader has changed.
 void on_leader(CoreState& s, Effects& fx);
-// Call these two before the router hears of the event.
+// Call these two before passing the event to the router.
 void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx);
 void on_disconnected(CoreState& s, ConnectionId connection, const std::string& why, Effects& fx);
-// The core will send the request again.
+// A request has failed, and the core will retry it.
 void on_rejected(CoreState& s, ConnectionId connection, const std::string& why, Effects& fx);
 
 }  // namespace holdfast::client::reporting

@@ -20,7 +20,8 @@ using base::ErrorCode;
 
 // -- failures -------------------------------------------------------------------------------------
 
-// The node may have refused before the log. Then the cell hasn't read the command's OpId.
+// Whether a node may return this error without committing the command. In that case the cell hasn't
+// seen the acknowledgements in the command's OpId.
 bool may_come_before_the_log(ErrorCode code) {
   return code == ErrorCode::kInternal || code == ErrorCode::kInvalidArgument ||
          code == ErrorCode::kResourceExhausted || code == ErrorCode::kPermissionDenied ||
@@ -37,9 +38,9 @@ bool came_through_log(const base::Error& refusal) {
          std::ranges::find(kOfTheState, limit) != std::end(kOfTheState);
 }
 
-// The op is not sent again. If it is a cancel, its wait fails with it.
+// Fails the op without a retry. If it is a cancel, the wait that it cancels fails too.
 void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
-  // The cell doesn't know the command. Only a first attempt surely had no effect.
+  // The cell doesn't support SetLeaseTtl. Only a first attempt is certain to have had no effect.
   if (op.kind == OpKind::kSetTtl && why.code == Code::unsupported && op.attempts == 1) {
     s.sessions.end_ttl_change(*s.sessions.find(op.session), op.id, /*is_applied=*/false, s.now);
   }
@@ -50,7 +51,7 @@ void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (op.kind == OpKind::kRenew && op.ref == 0) {
     renewing::on_unanswered(s, op, s.now + kRefusedPause);
   }
-  // Each further check would be refused too, and the acquire's other locks would stay taken.
+  // Cancel the acquire: every later check would be denied too, and its other locks would stay held.
   if (const GrantCheck* check = op.find<GrantCheck>();
       check && why.code == Code::permission_denied) {
     Op* acquire = s.calls.find(check->acquire);
@@ -64,12 +65,13 @@ void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (wait != nullptr) s.conclude(*wait, why, fx);
 }
 
-// A copy of an acquire or a conversion has failed, but the cell may have applied another one.
+// One attempt of an acquire or conversion has failed, but the cell may have applied another. A
+// cancel finds out, and the caller still gets the grant if there is one.
 void doubt_wait(CoreState& s, Op& op, const Failure& why) {
   if (!op.is_given_up()) acquiring::give_up(s, op, {why, /*is_wanted=*/true});
 }
 
-// If the rules allow this client nothing, that is the answer to the calls that wait for an id.
+// If the access rules deny registration, the unsent calls that need a client ID fail too.
 void on_register_refused(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   if (error.code != ErrorCode::kPermissionDenied) return s.outbox.pause(op, s.now);
   bool is_needed = false;
@@ -93,15 +95,15 @@ void on_final_error(CoreState& s, Op& op, const base::Error& error, Effects& fx)
     locks::Answer answer = error;
     return acquiring::on_cancel_answer(s, op, answer, fx);
   }
-  // The session's lease is over, as its caller wanted.
+  // The lease is already gone, so the close has succeeded.
   if (op.kind == OpKind::kClose && op.session != 0 && error.code == ErrorCode::kLeaseNotFound) {
     return s.conclude(op, Done{}, fx);
   }
   fail(s, op, to_failure(error), fx);
 }
 
-// G7: a refusal that didn't go through the log is final only for a first and only attempt. Of two
-// copies, one may be refused while the other is being chosen.
+// G7: a rejection that didn't go through the log is final only if there was just one attempt. With
+// two, one may be rejected while the other is being committed.
 void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   switch (op.kind) {
     case OpKind::kAcquire:
@@ -117,31 +119,32 @@ void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
       return s.outbox.pause(op, s.now);
     case OpKind::kClose:
     case OpKind::kCancelWait:
-    case OpKind::kRelease: return s.outbox.pause(op, s.now);  // these make room
+    case OpKind::kRelease: return s.outbox.pause(op, s.now);  // these free resources, so retry
     default: break;
   }
   on_final_error(s, op, error, fx);
 }
 
-// G7: the op's ticket has ended with its leader, and it is too early for a record to have expired.
+// G7: whether the op's ticket lapsed unused when its leader changed. That is certain if it is too
+// early for the client's record to have expired.
 bool was_never_registered(const Op& op, const base::Error& unknown_client) {
   const std::optional<uint64_t> cell_time_ms = number_in(unknown_client, "cellTimeMs");
   return cell_time_ms && *cell_time_ms <= op.kept_until_ms;
 }
 
-// The cell has no record of this client: it expired, the cell was restored, or its ticket is of no
-// use any more. The numbers under that id mean nothing now, and the cell refuses late copies.
+// The cell has no record of this client: the record expired, the cell was restored, or the ticket
+// has lapsed. The request numbers under that ID are void, and the cell rejects late retries.
 void on_unknown_client(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   if (op.command().op.client == s.numbers.client()) s.numbers.set_client({});
   if (Op* first = s.first_of(op)) s.finish(*first, fx);
   const bool is_unused = was_never_registered(op, error);
-  if (is_unused && op.may_queue() && op.is_given_up()) return;  // its cancel settles it
+  if (is_unused && op.may_queue() && op.is_given_up()) return;  // its cancel decides the outcome
   if (is_unused && op.kind == OpKind::kCancelWait) {
     locks::Answer answer = locks::WaitCancelled{};
     return acquiring::on_cancel_answer(s, op, answer, fx);
   }
-  // A first and only attempt surely had no effect. To release a token or close a lease twice is the
-  // same as once.
+  // Resending under a new ID is safe if the only attempt was rejected, or if the op is idempotent,
+  // like a release or a close.
   const bool is_harmless =
       is_unused || op.attempts == 1 || op.kind == OpKind::kRelease || op.kind == OpKind::kClose;
   const bool needs_old_id = op.kind == OpKind::kCancelWait || op.kind == OpKind::kForget;
@@ -177,10 +180,10 @@ void on_call_failed(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (op.ref != 0) doubt_wait(s, op, why);
 }
 
-// -- answers --------------------------------------------------------------------------------------
+// -- results --------------------------------------------------------------------------------------
 
-// The cell doesn't send back the keys and values of puts. This takes them from the request. False:
-// the results don't fit it.
+// Copies the keys and values of puts from the request, because the cell doesn't echo them. Returns
+// false if the results don't match the request.
 bool fill_in_puts(const locks::Txn& txn, locks::TxnDone& done) {
   const auto& asked = done.succeeded || HF_MUTANT(told_as_if_then) ? txn.then : txn.orelse;
   if (done.results.size() != asked.size()) return false;
@@ -231,7 +234,8 @@ void on_status(CoreState& s, Op& op, const StatusResponse& status, Effects& fx) 
   s.finish(op, fx);
 }
 
-// Returns the router's connection that the response tells of, or else the lifeline.
+// Returns the connection to which the router should attribute the response: its own connection to
+// the leader if the lifeline is ready and a leader is presumed, and otherwise `from`.
 ConnectionId on_lifeline_response(CoreState& s, const Op& op, const Response& response,
                                   ConnectionId from, Effects& fx) {
   s.lifeline.on_answer(s.now - op.last_sent, s.now);
@@ -245,14 +249,14 @@ ConnectionId on_lifeline_response(CoreState& s, const Op& op, const Response& re
 void on_renewed(CoreState& s, Op& op, const RenewResponse& response, Effects& fx) {
   s.router.on_config(response.config_version);
   s.router.dial_lost_members(s.now, fx);
-  // G4: the lease counts from the sending of the attempt that was answered.
+  // G4: the lease's deadline counts from when the successful attempt was sent.
   const base::Instant sent = HF_MUTANT(deadline_from_answer) ? s.now : op.last_sent;
   if (op.find<Adoption>() && response.has_one_alive()) return adopting::on_renewed(s, op, sent, fx);
   if (op.find<Opening>()) return leasing::on_first_renewal(s, op, response, sent, fx);
   renewing::on_renewed(s, op, response, sent, fx);
 }
 
-// No caller sees these errors, so they are logged, and kept as a possible cause of a later failure.
+// Logs the errors that the core retries, which no caller sees, and saves them to explain failures.
 void report_if_retried(CoreState& s, const Op& op, const base::Error* error,
                        const Response& response, ConnectionId from, Effects& fx) {
   const bool is_own = op.ref == 0 && (op.kind == OpKind::kRenew || op.kind == OpKind::kRegister);
@@ -265,7 +269,7 @@ void report_if_retried(CoreState& s, const Op& op, const base::Error* error,
   }
 }
 
-// The result of a read goes to the caller as it is.
+// Passes the result of a read to the caller unchanged.
 void on_result(CoreState& s, Op& op, Response& response, Effects& fx) {
   if (const auto* page = std::get_if<EventsPage>(&response); page && op.sizer() != nullptr) {
     op.sizer()->on_page(*page, s.now - op.last_sent);

@@ -1,4 +1,4 @@
-// What a response means: an answer, a refusal that passes or stays, or an unknown outcome.
+// Handles a node's response: a result, a transient or final error, or an unknown outcome.
 #pragma once
 
 #include "bindings/cpp/src/core/handlers/core_state.h"

@@ -18,7 +18,7 @@ bool any_node_answers(const Request& request) {
          std::holds_alternative<WhoamiRequest>(request);
 }
 
-// The ops go in front of the queued ones, in the order in which they were made.
+// Requeues the matching ops ahead of newer queued ones, in the order in which they were created.
 template <class Test>
 void requeue_in_flight(CoreState& s, Effects& fx, Test is_stranded) {
   std::vector<CallId> stranded;
@@ -48,15 +48,15 @@ void ask(CoreState& s, Question question, StatusRequest request, Effects& fx) {
 void fail_if_refused(CoreState& s, Effects& fx) {
   const std::optional<Failure> refusal = s.router.refusal();
   if (!refusal) return;
-  // A session's calls go on waiting: its certificate may be mended before its lease ends.
+  // A session's calls keep waiting, because the certificate may be fixed before the lease expires.
   s.calls.for_each([&](Op& op) {
     if (op.ref == 0 || !op.queued || op.session != 0) return;
     if (op.attempts == 0 && !is_owed(op)) s.conclude(op, *refusal, fx);
   });
 }
 
-// Another cell leads at these addresses: a restored one, or one that was founded anew. Our numbers,
-// client id and leases mean nothing there, or they are somebody else's.
+// The endpoints now lead to a different cell, either restored or newly bootstrapped. Our request
+// numbers, client ID and lease IDs are invalid there, or belong to another client.
 void leave_cell(CoreState& s, Effects& fx) {
   s.sessions.for_each_alive([&](const Session& session) {
     leasing::lose(
@@ -101,7 +101,8 @@ void send_queued(CoreState& s, Effects& fx) {
   const ConnectionId leader = s.router.leader();
   if (leader != 0 && s.outbox.turn_to(leader) && !HF_MUTANT(left_with_the_former)) {
     reporting::on_leader(s, fx);
-    // G11: a node may have two addresses. The answers of its renewals may be about to arrive.
+    // G11: the same node may have two addresses. If so, keep the renewals that are in flight, whose
+    // responses may be about to arrive.
     const bool is_same_node = !s.outbox.turn_to_node(s.router.presumed_node()->id);
     requeue_in_flight(s, fx, [&](const Op& op) {
       const bool stays = is_same_node && op.kind == OpKind::kRenew;
@@ -109,7 +110,7 @@ void send_queued(CoreState& s, Effects& fx) {
     });
     if (is_same_node) repeat_renewals(s, fx);
   }
-  // G11: a new leader gets the renewals before the bulk that the former one has left.
+  // G11: send renewals first, so that they don't queue behind large requests that are being resent.
   renewing::renew_due(s, fx);
   s.outbox.send_renewals(s.now, fx);
   s.outbox.send_to_anybody(s.now, fx);
@@ -163,20 +164,20 @@ void close_kept(CoreState& s, ConnectionId connection, Effects& fx) {
 void repeat_renewals(CoreState& s, Effects& fx) {
   s.calls.for_each([&](Op& op) {
     if (op.kind != OpKind::kRenew || op.in_flight == 0) return;
-    // The core's own attempt stays, as its answer may be about to arrive.
+    // Leave a background renewal in flight, because its response may be about to arrive.
     op.ref == 0 ? renewing::on_unanswered(s, op, s.now) : requeue(s, op, fx);
   });
 }
 
 void requeue(CoreState& s, Op& op, Effects& fx) {
   s.outbox.recall(op, fx);
-  // The core makes these three anew if it still needs them.
+  // Status requests, registrations and background renewals are recreated if they are still needed.
   if (op.kind == OpKind::kQuestion || op.kind == OpKind::kRegister) return s.finish(op, fx);
   if (op.kind == OpKind::kRenew && op.ref == 0) {
     renewing::on_unanswered(s, op, s.now);
     return s.finish(op, fx);
   }
-  if (op.may_queue() && op.is_given_up()) return;  // the answer to its cancel settles it
+  if (op.may_queue() && op.is_given_up()) return;  // its cancel decides the outcome
   if (op.find<Ahead>() != nullptr) return;
   if (HF_MUTANT(retry_takes_new_number) && op.number() != 0) s.numbers.drop(op.command().op);
   s.outbox.resubmit(op);
@@ -188,7 +189,7 @@ void leave_connection(CoreState& s, ConnectionId connection, Effects& fx) {
 
 void leave_closed_connections(CoreState& s, Effects& fx) {
   for (const ConnectionId connection : fx.closes) leave_connection(s, connection, fx);
-  // A read that any node can answer doesn't wait for an overdue one.
+  // Move the reads that any node can serve off connections that have become overdue.
   for (const ConnectionId kept : s.router.take_newly_kept()) {
     requeue_in_flight(s, fx, [kept](const Op& op) {
       return op.connection == kept && op.kind == OpKind::kReadAnywhere;
@@ -201,7 +202,7 @@ void on_turned_away(CoreState& s, ConnectionId connection, const Failure& why, E
   s.router.on_turned_away(connection, why, s.now);
   if (s.lifeline.is(connection)) s.lifeline.on_disconnected(s.now);
   leave_connection(s, connection, fx);
-  if (s.router.presumed_leader() == 0) fail_if_refused(s, fx);  // else that one may still answer
+  if (s.router.presumed_leader() == 0) fail_if_refused(s, fx);  // a leader may still respond
 }
 
 }  // namespace holdfast::client::sending

@@ -21,7 +21,7 @@ std::vector<OpenSession> end_calls(CoreState& s, Effects& fx) {
     const bool waits_in_session = op.session != 0 && op.may_queue();
     complete(op, waits_in_session ? Failure{Code::lease_lost, closed.message} : closed, fx);
     if (op.kind == OpKind::kClose && is_owed(op)) {
-      return;  // like the closes of the sessions that are still open
+      return;  // let the close finish, like those of the sessions that are still open
     } else if (op.attempts == 0 || !op.is_mutation()) {
       s.finish(op, fx);
     } else if (op.kind == OpKind::kAcquire && op.session == 0 && !op.is_given_up()) {
@@ -32,7 +32,7 @@ std::vector<OpenSession> end_calls(CoreState& s, Effects& fx) {
   s.surveys.fail_all(closed, fx);
   std::vector<OpenSession> open;
   s.sessions.for_each_alive([&](const Session& session) {
-    // G4: the former owner of a lease that is being adopted may still believe in it.
+    // G4: don't close a lease that is being adopted, because its former owner may still rely on it.
     const bool is_early = std::ranges::find(being_adopted, session.id) != being_adopted.end();
     open.push_back({session.id, !is_early || HF_MUTANT(adopted_closed_early)});
   });
