@@ -52,7 +52,7 @@ void Agents::remove(const Claimant& claimant) {
   by_number_.extract({claimant.session, claimant.at_cell.value, claimant.owner.value});
 }
 
-// Under a bare lease other processes acquire too, and none knows what the others have counted.
+// Other processes may acquire under the same bare lease, so a counter's IDs could collide.
 base::HolderId Agents::next_holder(bool is_of_session) {
   return {is_of_session ? ++last_holder_ : std::max<uint64_t>(random_.next(), 1)};
 }

@@ -1,8 +1,8 @@
-// Agents: under which number the cell knows each agent of a session.
+// Agents: maps the program's agents to the agent numbers that the cell uses to detect deadlocks.
 //
-// The cell keeps a hold under the number that acquired it, and refuses a wait that would close a
-// cycle of numbers. A grant that is handed over takes that number along: its new owner waits under
-// it from then on, and its former owner under another one.
+// The cell records a hold under the agent number that acquired it, and rejects a wait that would
+// form a cycle of numbers. A grant keeps its number when it is handed over. Its new owner then
+// waits under that number, and its former owner under a different one.
 #pragma once
 
 #include <algorithm>
@@ -15,28 +15,28 @@
 
 namespace holdfast::client {
 
-// The agent that has a hold or a wait.
+// The agent that owns a claim, which is either a hold or a wait.
 struct Claimant {
   SessionId session = 0;
-  base::AgentId owner;    // as the program knows the agent
-  base::AgentId at_cell;  // never changes; 0: the claim is of no agent in particular
+  base::AgentId owner;    // the agent's ID in the program
+  base::AgentId at_cell;  // its number at the cell, which never changes; 0: no particular agent
 };
 
 class Agents {
  public:
   explicit Agents(base::Random& random) : random_(random) {}
 
-  // The number for the next wait of this owner: one that no other owner has, and if possible one
-  // that it holds something under.
+  // Chooses the agent number for the owner's next wait: one that no other owner uses, and if
+  // possible one under which the owner already has a claim.
   Claimant for_wait(SessionId session, base::AgentId owner);
   bool has_claims(SessionId session, base::AgentId owner) const;
   void add(const Claimant& claimant);
   void remove(const Claimant& claimant);
   size_t claims() const { return by_owner_.size(); }
 
-  // Each acquire names a holder of its own. Session 0: it is under a bare lease.
+  // Returns a new holder ID for an acquire. `is_of_session` is false under a bare lease.
   base::HolderId next_holder(bool is_of_session);
-  // An adopted lease has holders that aren't ours, and new ones must not be taken for them.
+  // Skips to a random holder ID, so that new IDs don't collide with those of an adopted lease.
   void skip_holders() { last_holder_ = std::max(last_holder_, random_.next() >> 2); }
 
  private:
@@ -45,7 +45,7 @@ class Agents {
 
   base::Random& random_;
   uint64_t last_holder_ = 0;
-  // The same claims in both.
+  // Two indexes of the same claims.
   std::multiset<Key> by_owner_;   // session, owner, number
   std::multiset<Key> by_number_;  // session, number, owner
 };

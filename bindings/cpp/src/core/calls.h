@@ -1,6 +1,6 @@
-// Calls: the ops of a client, how to find each of them, and when each wants attention.
+// Calls: stores a client's ops, finds them by call or request ID, and keeps their timers.
 //
-// An op that is removed stays untouched until recycle(): effects of the same event point into it.
+// A removed op stays intact until recycle(), because the current event's effects point into it.
 #pragma once
 
 #include <algorithm>
@@ -34,13 +34,13 @@ class Calls {
   }
   void recycle() { ops_.recycle(); }
 
-  // Null: the op is over, or the request is an earlier attempt.
+  // Both return null if the op has finished. find_sent() also does for a superseded attempt.
   Op* find(CallId id) { return ops_.find(id); }
   Op* find_sent(RequestId request) {
     Op* op = ops_.in_slot(request & kSlotMask);
     return op != nullptr && op->in_flight == request ? op : nullptr;
   }
-  // `visit` may make and remove ops.
+  // `visit` may create and remove ops.
   template <class Visit>
   void for_each(Visit visit) {
     ops_.for_each(visit);

@@ -12,7 +12,7 @@ using base::Instant;
 
 namespace {
 
-// Pauses are reported if they add up to this part of the TTL. Shorter ones cost no lease.
+// Pauses are reported if they total at least the TTL divided by this. Shorter ones cost no lease.
 constexpr int64_t kReportedPauseParts = 4;
 
 }  // namespace
@@ -53,7 +53,7 @@ Duration Causes::paused_since(Instant since) const {
 std::string Causes::of_outage(Instant since, Instant now) const {
   std::string endpoints = router_.complaint(now);
   if (last_error_.empty() || last_error_at_ < since) return endpoints;
-  // An error that has also closed its connection is listed already.
+  // If the error also closed its connection, `endpoints` already contains it.
   if (endpoints.find(last_error_) != std::string::npos) return endpoints;
   return fmt::format("{}; last error response from {}", endpoints,
                      with_address(last_error_address_, last_error_));
@@ -71,7 +71,7 @@ std::string Causes::of_late_renewal(const Session& session, Instant now) const {
                         seconds_text(paused));
   }
   if (session.by_hand) text += ", and the session is renewed only when the program calls renew()";
-  // Then the leader may not even have been asked, so it isn't blamed.
+  // A paused or manually renewing client may not have sent a renewal, so don't blame the leader.
   const bool is_own_fault = (was_paused || session.by_hand) && router_.leader() != 0;
   return is_own_fault ? text : fmt::format("{} ({})", text, of_outage(session.good_sent, now));
 }

@@ -1,7 +1,7 @@
 // Causes: what the client has observed that can explain an error or a lost lease.
 //
-// Nothing here affects a decision. It records pauses of this process and the last error response,
-// and combines them with the router's state into text for people.
+// Nothing here affects a decision. Causes records pauses of this process and the last error
+// response, and combines them with the router's state into human-readable text.
 #pragma once
 
 #include <deque>
@@ -13,7 +13,7 @@
 
 namespace holdfast::client {
 
-// A timer that fires less late than this is ordinary scheduling.
+// A timer delay shorter than this is normal scheduling latency, not a pause of the process.
 constexpr base::Duration kShortestPause = base::Duration::from_ms(50);
 
 std::string seconds_text(base::Duration duration);  // "9.8 s"
@@ -29,11 +29,11 @@ class Causes {
   void on_error(std::string address, std::string text, base::Instant now);
   void on_lost(SessionId session, std::string why);
 
-  // Each endpoint and its error, for a call that has had no success since that instant.
+  // Lists each endpoint and its error, for a call that has been failing since `since`.
   std::string of_outage(base::Instant since, base::Instant now) const;
-  // "no renewal succeeded for 9.8 s (...)"
+  // Explains an overdue renewal: "no renewal succeeded for 9.8 s (...)".
   std::string of_late_renewal(const Session& session, base::Instant now) const;
-  // Empty: the session wasn't lost, or more than kMaxLosses others have been lost since.
+  // Why the session was lost. Empty if it wasn't, or if kMaxLosses others have been lost since.
   std::string of_loss(SessionId session) const;
 
  private:
@@ -48,7 +48,7 @@ class Causes {
 
   const Router& router_;
   std::deque<Pause> pauses_;  // the oldest first
-  Pause slow_callback_;       // the last one; it shows as a pause too
+  Pause slow_callback_;       // the most recent slow callback, which also counts as a pause
   std::string last_error_;
   std::string last_error_address_;
   base::Instant last_error_at_;

@@ -9,13 +9,14 @@ namespace holdfast::client {
 
 namespace {
 
-// S5: it was made from the old cell's data, and leads.
+// S5: whether `cell` was created from the data of `old`, and has a leader.
 bool descends_from(const ShownCell& cell, const ShownCell& old) {
   return base::are_kin(base::CellId{cell.id}, base::CellId{old.id}) && cell.has_leader &&
          cell.revision > old.revision;
 }
 
-// It has also taken a member's place. A test restore at other addresses is no heir.
+// A successor descends from `old`, and also has a member at one of the old members' addresses. That
+// excludes a test restore at other addresses.
 bool is_heir(const ShownCell& cell, const ShownCell& old) {
   const auto took_place = [&old](const Member& member) { return old.lists(member.address); };
   return descends_from(cell, old) && std::ranges::any_of(cell.members, took_place);
@@ -26,16 +27,16 @@ bool lists_all(const ShownCell& cell, const ShownCell& old) {
                              [&cell](const Member& it) { return cell.lists(it.address); });
 }
 
-// Whether a node of the client's own cell keeps it from moving. That cell may be restarting,
-// stopped or cut off, with all its locks: a refused connection proves nothing. `may_disagree`: the
-// node is an endpoint that isn't outvoted.
+// Whether a node of the client's current cell prevents a switch to `cell`. The current cell may be
+// restarting, paused or partitioned with all its locks intact, so a refused connection proves
+// nothing. `may_disagree`: the node is a configured endpoint that the others don't outvote.
 bool keeps_client(const CellChoice& choice, const ShownCell& cell, bool may_disagree) {
   if (choice.has_leases) return true;
   return !lists_all(cell, choice.own) && (may_disagree || !descends_from(cell, choice.own));
 }
 
-// A cell that has changed its members, or that was made from another one (S5), may have left dead
-// machines among the endpoints. A cell that was just set up has not.
+// A cell that has changed its members, or was created from another cell's data (S5), may have left
+// dead machines among the endpoints. A newly bootstrapped cell has no former members.
 bool may_be_former_member(const KnownNode& node, const ShownCell& cell) {
   constexpr uint64_t kLeastRevisionOfHeir = uint64_t{1} << 40;
   const bool is_alive = node.was_mute || node.patience.is_accepted();
@@ -52,7 +53,7 @@ const KnownNode* find_rival(const CellChoice& choice, const ShownCell& cell, boo
     if (!node.is_shown() || node.cell.id == 0 || node.cell.id == cell.id) continue;
     const bool matters = i < choice.given || (node.cell.id == choice.own.id &&
                                               keeps_client(choice, cell, /*may_disagree=*/false));
-    // An old node that has come back may know the members by addresses of long ago.
+    // A node of the predecessor cell that has come back may list outdated member addresses.
     const bool is_left_over = has_most && !node.cell.has_leader && descends_from(cell, node.cell);
     if (matters && !is_left_over && !is_heir(cell, node.cell)) return &node;
   }
@@ -79,7 +80,7 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
   };
   const bool has_most = most_endpoints(belongs);
   if (const KnownNode* rival = find_rival(*this, cell, has_most)) {
-    // The answers that are still to come may show that the rival is only left over.
+    // Responses that are still pending may show that the rival is only a remnant of a predecessor.
     const auto may_belong = [&](const KnownNode& node) {
       return belongs(node) || (!node.is_shown() && !node.is_absent);
     };
@@ -91,7 +92,8 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
   }
   if (HF_MUTANT(first_cell_is_taken)) return {};
 
-  // They may be the majority of a cell that is stopped or overloaded, and has holders.
+  // If most endpoints accept connections but don't respond, they may be the majority of a paused or
+  // overloaded cell that still has holders.
   const bool are_most_mute =
       most_endpoints([](const KnownNode& node) { return node.was_mute && !node.is_shown(); });
   const bool has_room = cell.members.size() >= given;

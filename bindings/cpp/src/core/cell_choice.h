@@ -1,9 +1,9 @@
-// Whether a client may use a cell that hasn't served it so far (S5).
+// CellChoice: decides whether a client may start using a cell that hasn't served it before (S5).
 //
-// The given endpoints may show two cells, as when one machine was set up anew as a cell of one.
-// Both would grant the same locks. So a client hears the endpoints that a cell doesn't list as its
-// members, and doesn't use that cell while any endpoint shows another one. Only an heir needs no
-// such agreement.
+// The configured endpoints may lead to two cells, for example if one machine was reinstalled as a
+// single-node cell. Both would grant the same locks. So a client first queries the endpoints that a
+// cell doesn't list as members, and doesn't use the cell while any endpoint reports a different
+// one. A successor of the client's current cell is exempt from this check.
 #pragma once
 
 #include <span>
@@ -13,29 +13,30 @@
 
 namespace holdfast::client {
 
-// How long a silent endpoint is waited for, besides its distance: if most endpoints are of the cell
-// in question, or else if the endpoint may be a member by another name, or a former member.
+// How long to wait for an unresponsive endpoint, plus two round trips. kHearMinority applies if
+// most endpoints belong to the candidate cell. Otherwise kHearAlias applies if the endpoint may be
+// a member under another name, or a former member.
 constexpr base::Duration kHearMinority = base::Duration::from_ms(250);
 constexpr base::Duration kHearAlias = base::Duration::from_ms(1000);
-// Neither takes more than this part of a call's timeout.
+// Both waits are capped at the call's timeout divided by this.
 constexpr int64_t kHearingParts = 4;
-// After an attempt has failed, an endpoint counts as absent for this long.
+// After a connection fails without any response, its endpoint counts as absent for this long.
 constexpr base::Duration kAbsence = base::Duration::from_ms(10'000);
 
-// A cell's id as people see it: 16 hex digits.
+// Formats a cell ID as 16 hex digits.
 std::string cell_text(uint64_t cell);
 
 struct CellChoice {
   struct Verdict {
     std::string objection;               // empty: the client may use the cell
-    bool is_conflict = false;            // two cells answer
-    base::Instant until = base::kNever;  // the objection ends by itself then
+    bool is_conflict = false;            // the endpoints lead to two cells
+    base::Instant until = base::kNever;  // when the objection expires
   };
   Verdict judge(const KnownNode& candidate, base::Instant now) const;
 
   std::span<const KnownNode> nodes;
-  size_t given = 0;      // the first of them
-  const ShownCell& own;  // has served the client so far
+  size_t given = 0;      // the first `given` nodes are the configured endpoints
+  const ShownCell& own;  // the cell that has served the client so far
   bool has_leases = false;
   base::Instant seeking_since;
   base::Duration call_timeout;

@@ -1,8 +1,8 @@
-// Certainty: the instant until which a lease or a hold is certainly this client's (G4).
+// Certainty: the time until which this client is guaranteed to own a lease or a hold (G4).
 //
-// The core sets it before it sends anything that could end the lease or the hold sooner. Any thread
-// may read it, and may end it. An ended certainty never begins again. One that has merely run out
-// does, if its session rides out an outage.
+// The core updates it before sending anything that could make the lease or hold end sooner. Any
+// thread may read it or call end(), which is permanent. A time that has merely passed can still be
+// extended, if the session rides out an outage.
 #pragma once
 
 #include <algorithm>
@@ -18,7 +18,7 @@ class Certainty {
  public:
   explicit Certainty(base::Instant until) : until_ns_(until.ns) {}
 
-  base::Instant until() const { return {until_ns_}; }  // long ago once it has ended
+  base::Instant until() const { return {until_ns_}; }  // in the distant past after end()
   base::Duration left(base::Instant now) const { return std::max(until(), now) - now; }
   bool has_ended() const { return until_ns_ == kEnded; }
 
@@ -26,7 +26,7 @@ class Certainty {
     int64_t before = until_ns_;
     while (before != kEnded && !until_ns_.compare_exchange_weak(before, until.ns)) continue;
   }
-  // False: it had ended before.
+  // Returns false if end() was already called.
   bool end() { return until_ns_.exchange(kEnded) != kEnded; }
 
  private:

@@ -34,7 +34,7 @@ std::string loss_record(const std::string& lock, base::Token token, std::string_
   return fmt::format("lost '{}' with token {}: {}", lock, token.value, cause);
 }
 
-// The certainty ends at the max_hold by the clock, also while the timer has not fired yet.
+// The certainty includes max_hold, so the hold expires on time even if the timer fires late.
 Hold::Hold(Facts own_facts, base::Token token, base::Mode mode, const Claimant& claimant)
     : facts(std::move(own_facts)),
       token_(token.value),
@@ -85,7 +85,7 @@ void Holds::lose(Hold& hold, Hold::Loss loss, Effects& fx) {
   fx.session_events.push_back({hold.session(), HoldLost{hold.facts.id, *hold.loss()}});
 }
 
-// The caller has a reference of its own to the hold.
+// The caller must have its own shared_ptr to the hold, because this erases those of Holds.
 void Holds::forget(Hold& hold, Hold::Stage stage) {
   HF_ASSERT(keeps(hold));
   hold.certainty_.end();
@@ -172,7 +172,7 @@ std::optional<Failure> Holds::refuse_conversion(const Hold& hold, Instant now) c
                     "is already waiting for a conversion to another mode");
 }
 
-// The token comes first: a thread that sees the new mode also sees its token.
+// Store the token first, so that a thread that sees the new mode also sees the new token.
 void Holds::on_converted(Hold& hold, base::Token token, base::Mode mode) {
   hold.token_ = token.value;
   hold.mode_ = mode;
@@ -183,11 +183,11 @@ void Holds::end_conversion(const std::shared_ptr<Hold>& hold) {
   if (const auto ref = std::exchange(hold->release_, {})) converted_.emplace_back(hold, *ref);
 }
 
-// -- giving back ----------------------------------------------------------------------------------
+// -- releasing ------------------------------------------------------------------------------------
 
 std::optional<Failure> Holds::release(Hold& hold, Instant asked_at, Effects& fx) {
   hold.certainty_.end();
-  // The program may have seen the max_hold pass before the timer fired.
+  // The program may have seen max_hold expire before the timer fired.
   const bool is_late = hold.facts.ends <= asked_at && !HF_MUTANT(late_release_succeeds);
   if (is_late && keeps(hold) && hold.loss_ == Hold::Loss::kNone) {
     hold.loss_ = Hold::Loss::kOverdue;
@@ -221,7 +221,7 @@ std::vector<std::shared_ptr<Hold>> Holds::take_overdue(Instant now, Effects& fx)
   std::vector<std::shared_ptr<Hold>> overdue;
   while (next_timer() <= now) {
     std::shared_ptr<Hold> hold = std::move(by_end_.extract(by_end_.begin()).mapped());
-    if (hold->certainty_.has_ended()) continue;  // it is lost already, or its release is on the way
+    if (hold->certainty_.has_ended()) continue;  // already lost, or about to be released
     lose(*hold, Hold::Loss::kOverdue, fx);
     const bool stays = hold->facts.terms.release_by_hand && !HF_MUTANT(by_hand_given_back);
     if (!stays && !HF_MUTANT(overdue_hold_kept)) overdue.push_back(std::move(hold));
@@ -229,16 +229,16 @@ std::vector<std::shared_ptr<Hold>> Holds::take_overdue(Instant now, Effects& fx)
   return overdue;
 }
 
-// -- losses by force ------------------------------------------------------------------------------
+// -- forced releases ------------------------------------------------------------------------------
 
-// During a conversion the token may change at any time, so it means nothing if the cell lacks it.
+// A conversion may replace the token at any time, so an invalid token then doesn't prove a loss.
 bool Holds::is_sure(const Hold& hold) {
   return !hold.certainty_.has_ended() && hold.conversion_ == 0;
 }
 
-// A hold is in doubt if others have ended holds of the lease since the cell last confirmed it.
-// Older cells count no losses. There all holds are in doubt if the cell counts fewer than were sure
-// when the renewal was sent.
+// A hold is in doubt if the lease's loss count has grown since the cell last confirmed the hold.
+// Older cells don't count losses. With them, the holds granted before the renewal was sent are all
+// in doubt if the cell reports fewer holds than that.
 std::vector<Doubt> Holds::doubts(SessionId session, const HoldCounts& counts, Instant sent) const {
   const auto kept = holds_.find(session);
   if (kept == holds_.end() || HF_MUTANT(force_unnoticed)) return {};

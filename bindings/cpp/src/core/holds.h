@@ -1,13 +1,13 @@
-// Holds: the grants of a client's sessions, and every decision whether one is still held (G4).
+// Holds: tracks the grants of a client's sessions, and alone decides whether each is held (G4).
 //
-// A hold is certain while its session is, until the first of these:
+// A hold is certain (guaranteed to be held) while its session is, until one of these happens:
 //   - the program releases it;
-//   - its max_hold is over: the hold is lost, and given back unless the program does that by hand;
-//   - the cell says that its token holds no more: an administrator has taken it by force.
-// A hold stops being certain before the cell is asked to end it, and never becomes certain again.
-// While its session is suspended it is neither certain nor lost (G12).
+//   - its max_hold expires: the hold is lost, and is released unless release_by_hand is set;
+//   - the cell reports that its token is invalid, because an administrator forced a release.
+// A hold stops being certain before the cell is asked to release it, and is never certain again.
+// While its session is suspended, a hold is neither certain nor lost (G12).
 //
-// Holds sends nothing. It says what to give back and what to ask, and Core makes the calls.
+// Holds sends nothing. It returns the holds to release or to check, and Core makes the calls.
 #pragma once
 
 #include <atomic>
@@ -25,11 +25,11 @@
 
 namespace holdfast::client {
 
-// What a caller wants of one hold, apart from what the cell is asked.
+// The options of one hold that the client enforces itself.
 struct HoldTerms {
   uint64_t max_hold_ms = 0;      // 0: no limit
-  bool release_by_hand = false;  // at its max_hold the hold is lost, but not given back
-  uint64_t object = 0;           // names the Lock that acquires; an agent holds it once. 0: none
+  bool release_by_hand = false;  // when max_hold expires, the hold is lost but not released
+  uint64_t object = 0;           // ID of the acquiring Lock object, which is not reentrant; 0: none
 };
 
 constexpr const char* kByForce =
@@ -44,11 +44,11 @@ class Hold {
     HoldId id = 0;
     std::string lock;
     std::vector<uint32_t> permit_numbers;
-    base::Instant since;                // the cell had granted the hold by then
-    base::Instant ends = base::kNever;  // by its max_hold
+    base::Instant since;                // a time by which the cell had granted the hold
+    base::Instant ends = base::kNever;  // when max_hold expires
     HoldTerms terms;
     std::shared_ptr<const Certainty> session;
-    uint32_t losses = 0;  // so many losses of its lease are known to be of other holds
+    uint32_t losses = 0;  // how many of the lease's losses are known to concern other holds
   };
   Hold(Facts own_facts, base::Token token, base::Mode mode, const Claimant& claimant);
 
@@ -56,23 +56,24 @@ class Hold {
   const Facts facts;
   base::Token token() const { return {token_}; }
   base::Mode mode() const { return mode_; }
-  base::Duration left(base::Instant now) const;  // while it is certainly held; else 0
-  bool has_ended(base::Instant now) const { return certainty_.left(now).ns == 0; }  // by itself
-  // The program counts on the hold no more, and calls Core::release() next.
+  base::Duration left(base::Instant now) const;  // how long it is certain to be held; else 0
+  // Unlike left(), this ignores the session's deadline.
+  bool has_ended(base::Instant now) const { return certainty_.left(now).ns == 0; }
+  // Marks the hold as no longer held. The caller must call Core::release() next.
   void give_up() { certainty_.end(); }
 
   // -- for the core's thread ----------------------------------------------------------------------
   SessionId session() const { return claimant_.session; }
   base::AgentId agent_at_cell() const { return claimant_.at_cell; }
-  std::optional<Failure> loss() const;  // why the hold is lost; nothing: it isn't
-  std::string loss_cause() const;       // the same without the lock's name; empty: it isn't
+  std::optional<Failure> loss() const;  // why the hold was lost; nullopt if it wasn't
+  std::string loss_cause() const;       // the cause, without the lock's name; empty if not lost
   void set_has_loss_handler(bool has) { has_loss_handler_ = has; }  // an on_lost callback
   bool is_overdue() const { return loss_ == Loss::kOverdue; }
 
  private:
   friend class Holds;
   enum class Loss : uint8_t { kNone, kForced, kOverdue };
-  // In every stage but the first, Holds has forgotten the hold.
+  // Holds tracks a hold only in the stage kKept.
   enum class Stage : uint8_t { kKept, kGivenBack, kSessionLost, kSessionClosed };
 
   std::atomic<uint64_t> token_;
@@ -83,35 +84,35 @@ class Hold {
   Loss loss_ = Loss::kNone;
   Stage stage_ = Stage::kKept;
   bool has_loss_handler_ = false;
-  std::shared_ptr<const std::string> session_loss_;  // its cause, in the stage kSessionLost
-  uint32_t losses_checked_ = 0;  // the lease's count of losses when the cell last confirmed it
-  CallId conversion_ = 0;        // under way
+  std::shared_ptr<const std::string> session_loss_;  // why the session was lost, in kSessionLost
+  uint32_t losses_checked_ = 0;  // the lease's loss count when the cell last confirmed the hold
+  CallId conversion_ = 0;        // the conversion in progress; 0: none
   std::optional<Ref> release_;   // the caller of a release that waits for the conversion
 };
 
-// What the answer to a renewal says of a lease's holds.
+// What a renewal's response reports about the lease's holds.
 struct HoldCounts {
-  std::optional<uint32_t> holds;  // an older daemon doesn't say
-  uint32_t losses = 0;            // holds that others have ended so far; 0 below feature level 3
+  std::optional<uint32_t> holds;  // older daemons don't report it
+  uint32_t losses = 0;            // holds that others have released; 0 below feature level 3
 };
 
-// A hold that the cell may have ended.
+// A hold that may have been released by force, and must be checked with the cell.
 struct Doubt {
   std::shared_ptr<Hold> hold;
-  base::Token token;    // when the doubt arose
-  uint32_t losses = 0;  // the lease's count then
+  base::Token token;    // the hold's token when the doubt arose
+  uint32_t losses = 0;  // the lease's loss count when the doubt arose
 };
 
 class Holds {
  public:
   explicit Holds(Agents& agents) : agents_(agents) {}
 
-  // Holds fills in the id and the end.
+  // Sets `facts.id` and `facts.ends` itself.
   std::shared_ptr<Hold> add(Hold::Facts facts, base::Token token, base::Mode mode,
                             const Claimant& claimant);
   bool is_held_by(uint64_t object, base::AgentId owner) const;
   void hand_over(Hold& hold, base::AgentId owner);
-  void end_session(SessionId session, const Failure* loss, Effects& fx);  // null: it was closed
+  void end_session(SessionId session, const Failure* loss, Effects& fx);  // null: closed, not lost
 
   // -- for the log --------------------------------------------------------------------------------
   std::string names_of(SessionId session) const;         // "'a', 'b', 'c' and 2 more"
@@ -122,32 +123,32 @@ class Holds {
   void begin_conversion(Hold& hold, CallId call) { hold.conversion_ = call; }
   void on_converted(Hold& hold, base::Token token, base::Mode mode);
   void end_conversion(const std::shared_ptr<Hold>& hold);
-  // The releases whose conversions have ended in this event, each with its caller.
+  // Returns the releases that waited for a conversion which has now finished, with their callers.
   using Releases = std::vector<std::pair<std::shared_ptr<Hold>, Ref>>;
   Releases take_converted() { return std::exchange(converted_, {}); }
 
-  // -- giving back --------------------------------------------------------------------------------
-  // The program released the hold at `asked_at`. Returns the answer if the release has failed.
+  // -- releasing ----------------------------------------------------------------------------------
+  // Records that the program released the hold at `asked_at`. Returns the error, if there is one.
   std::optional<Failure> release(Hold& hold, base::Instant asked_at, Effects& fx);
   bool keeps(const Hold& hold) const { return hold.stage_ == Hold::Stage::kKept; }
-  // Returns 0, and forgets the hold: its token goes back now. Or returns the conversion that has to
-  // end first, because until then nobody knows the token.
+  // Stops tracking the hold and returns 0 if the release can be sent now. During a conversion the
+  // token is unknown, so this defers the release and returns the conversion's ID instead.
   CallId give_back(Hold& hold, Ref ref);
   base::Instant next_timer() const;
-  // Loses the holds whose max_hold is over, and returns those that are to be given back.
+  // Marks the holds whose max_hold has expired as lost, and returns those that must be released.
   std::vector<std::shared_ptr<Hold>> take_overdue(base::Instant now, Effects& fx);
 
-  // -- losses by force ----------------------------------------------------------------------------
-  // After a renewal: the holds about which the cell is to be asked.
+  // -- forced releases ----------------------------------------------------------------------------
+  // Given a renewal's counts, returns the holds that must be checked with the cell.
   std::vector<Doubt> doubts(SessionId session, const HoldCounts& counts, base::Instant sent) const;
-  // The same answer shows that none of them was taken away.
+  // Whether a renewal's counts prove that none of the session's holds was released by force.
   bool all_stand(SessionId session, const HoldCounts& counts) const;
-  // Settles them by the lease's list of holds. Returns those of which a cut list says nothing.
+  // Resolves doubts against the lease's list of holds. Returns those that a truncated list omits.
   std::vector<Doubt> compare(const std::vector<Doubt>& doubts, const LeaseInfo& lease, Effects& fx);
   void settle(const Doubt& doubt, bool is_held, Effects& fx);
-  void take_away(Hold& hold, Effects& fx);  // the cell says that its token holds no more
+  void take_away(Hold& hold, Effects& fx);  // the cell reports that the hold's token is invalid
 
-  size_t claims() const;  // that Agents has of holds
+  size_t claims() const;  // the number of holds that are registered with Agents
   void check_invariants() const;
 
  private:

@@ -80,7 +80,7 @@ Instant Lifeline::redial_at() const {
 
 bool Lifeline::close_if_useless(bool is_renewing, Instant now, Effects& fx) {
   if (connection_ == 0 && kept_ == 0) return false;
-  // The answer may be on its way here.
+  // Keep the lifeline open while a renewal's response may still arrive on it.
   if (is_renewing && wanted_until_ <= now) wanted_until_ = now + kLifelineSilence;
   const KnownNode* leader = router_.presumed_node();
   if (leader != nullptr && (leader->id != node_ || leader->cell.id != cell_)) {
@@ -104,9 +104,10 @@ bool Lifeline::close_if_useless(bool is_renewing, Instant now, Effects& fx) {
 void Lifeline::open_if_needed(bool has_leases, bool has_reads, Instant now, Effects& fx) {
   if (overdue_at_ <= now) {
     overdue_at_ = kNever;
-    // The kernel of a stopped or killed leader goes on sending what it has, for many seconds.
+    // A paused or killed leader's kernel keeps sending buffered data, so the leader can seem alive.
     if (now < wanted_until_ && !HF_MUTANT(last_bytes_hide_failover)) router_.doubt_leader();
-    // Many small answers are bulk too, and a node in between hides a large one until it is whole.
+    // Reads may be delaying the renewal unnoticed: many small responses add up, and a relay
+    // forwards a large one only when it is complete.
     if (has_reads) on_bulk(now);
   }
   wants_retry_ = false;

@@ -43,7 +43,7 @@ bool Numbers::has_room() const {
   return unanswered_.size() + untold < base::kMaxAnswersPerClient;
 }
 
-// G7: once the cell is told that an answer has arrived, it forgets the answer.
+// G7: the cell discards an acknowledged response, so never acknowledge an unanswered number.
 void Numbers::check_invariants() const {
   HF_ASSERT(unanswered_.empty() || *unanswered_.rbegin() <= last_);
   for (const uint64_t told : to_tell_) HF_ASSERT(told <= last_ && !unanswered_.contains(told));

@@ -1,7 +1,7 @@
-// Numbers: the client's id at the cell, and the numbers that make each mutation act once (G7).
+// Numbers: the client's ID, and the request numbers that make each mutation execute once (G7).
 //
-// The cell keeps the answer to each number until the client says that it has arrived. So every new
-// command tells the lowest unanswered number, and the answered ones above it.
+// The cell stores the response to each number until the client acknowledges it. So every new
+// command carries the lowest unanswered number, and the answered numbers above that.
 #pragma once
 
 #include <cstdint>
@@ -13,28 +13,28 @@
 
 namespace holdfast::client {
 
-// Answered numbers that one command tells.
+// The most answered numbers that one command acknowledges.
 constexpr size_t kMaxTold = 512;
 
-// A client id that the first command under it registers (lockcore/node/tickets.h).
+// A client ID that is registered by the first command that uses it (lockcore/node/tickets.h).
 struct Ticket {
   base::ClientId client;
-  uint64_t kept_until_ms = 0;  // cell time before which no record of it is dropped as idle
+  uint64_t kept_until_ms = 0;  // until this cell time, the client's record can't expire as idle
 };
 
 class Numbers {
  public:
-  base::ClientId client() const { return client_; }  // 0: the cell has given none, or forgotten it
-  uint64_t kept_until_ms() const { return kept_until_ms_; }  // of a ticket; else 0
+  base::ClientId client() const { return client_; }          // 0: not assigned yet, or forgotten
+  uint64_t kept_until_ms() const { return kept_until_ms_; }  // 0 unless the ID is a ticket's
   void set_client(base::ClientId client, uint64_t kept_until_ms = 0);
 
   void give(locks::OpId& id);
-  // The client wants no answer to this number any more. `heard`: the cell has applied the command,
-  // and so knows what the command told.
+  // Marks the number as answered, so that a later command acknowledges it. `heard`: the cell has
+  // applied the command, and so has received the acknowledgements that it carried.
   void settle(const locks::OpId& id, bool heard);
-  void drop(locks::OpId& id);  // the cell has no record of the number
+  void drop(locks::OpId& id);  // clears a number that the cell has no record of
 
-  // Whether the cell would keep the answer to one more number.
+  // Whether the cell has space to store one more response for this client.
   bool has_room() const;
   size_t unanswered() const { return unanswered_.size(); }
 
@@ -45,7 +45,7 @@ class Numbers {
   uint64_t kept_until_ms_ = 0;
   uint64_t last_ = 0;
   std::set<uint64_t> unanswered_;
-  std::vector<uint64_t> to_tell_;  // answered, and not told yet
+  std::vector<uint64_t> to_tell_;  // answered, but not yet acknowledged
 };
 
 }  // namespace holdfast::client

@@ -25,7 +25,7 @@ void Outbox::submit(Op& op) {
   enqueue(op).push_back(op.id);
 }
 
-// Behind older ones: a close must not overtake the release that was sent before it.
+// The op stays behind older ones: a close must not overtake a release that was sent before it.
 void Outbox::resubmit(Op& op) {
   Queue& queue = enqueue(op);
   queue.insert(std::ranges::find_if(queue, [&](CallId other) { return other >= op.id; }), op.id);
@@ -75,7 +75,8 @@ void Outbox::send(Queue& queue, ConnectionId connection, Instant now, Effects& f
   }
 }
 
-// False: the acquire can't go now, and is left to its caller.
+// Makes a pipelined acquire refer to the lease that its open will create. Returns false if the
+// acquire can't be sent now. It is then sent when its caller has the session.
 bool Outbox::name_lease_by_open(Op& acquire, Instant now) {
   const Op* open = calls_.find(acquire.find<Ahead>()->open);
   if (open == nullptr || open->number() == 0 || open->in_flight == 0 || open->ref == 0)
@@ -93,11 +94,11 @@ bool Outbox::may_send(const Op& op, Instant now) {
     held_write_ = op.id;
     return false;
   }
-  // A release may wait behind that write, and a later acquire must not overtake it.
+  // A release may be queued behind the blocked write, and a later acquire must not overtake it.
   if (held_write_ != 0 && op.id > held_write_) return false;
-  // An op that has its number has its place at the cell.
+  // An op that already has a number is already counted in the space for responses.
   const bool has_room = op.number() != 0 || numbers_.has_room();
-  // Without room and without an answer to wait for, the cell's refusal is the right answer.
+  // If there is no space and no pending response will free any, let the cell reject the op.
   if (!op.wait) return has_room ? using_ < kMaxUnderWay : using_ + giving_ == 0;
   if (has_room) return true;
   full_since_ = std::min(full_since_, now);

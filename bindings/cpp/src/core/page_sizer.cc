@@ -8,7 +8,7 @@ namespace holdfast::client {
 
 namespace {
 
-// A lower bound on what the node counts.
+// A lower bound on the page's size as the node counts it.
 size_t page_bytes(const EventsPage& page) {
   size_t bytes = 0;
   for (const Event& event : page.events) {
@@ -39,7 +39,7 @@ PageSizer::Limits PageSizer::on_request(ConnectionId connection, base::Duration 
 void PageSizer::on_page(const EventsPage& page, base::Duration took) {
   last_bytes_ = page_bytes(page);
   last_took_ = took;
-  // Every node sends the first event, whatever its size.
+  // A node always sends the first event, so a single oversized event doesn't show an ignored limit.
   if (page.events.size() > 1 && last_bytes_ > asked_bytes_) node_ignores_bytes_ = true;
   if (node_ignores_bytes_ && !page.events.empty()) event_bytes_ = last_bytes_ / page.events.size();
 }

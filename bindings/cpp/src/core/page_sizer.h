@@ -1,4 +1,4 @@
-// PageSizer: how large the next page of one watch may be.
+// PageSizer: chooses the size of a watch's next page of events.
 //
 // Responses can't overtake each other on a connection, so an acquire waits for the pages ahead of
 // it. But each page costs a round trip, so small pages make a distant watch slow. The rule:
@@ -12,8 +12,8 @@
 // - A page grows to at most kMaxPageGrowth times the last one, because a small page can pass a slow
 //   link in one burst.
 //
-// Watches that catch up together delay each other's pages, so their pages shrink until all of them
-// together take that time.
+// Watches that catch up at the same time delay each other's pages, so the pages shrink until
+// together they take the target time.
 #pragma once
 
 #include <cstddef>
@@ -29,7 +29,7 @@ constexpr base::Duration kPageTime = base::Duration::from_ms(250);
 constexpr int64_t kPageRoundTrips = 4;
 constexpr size_t kMaxPageGrowth = 8;
 constexpr size_t kMinPageBytes = 4096;
-// A node counts at least this much for an event, in addition to its strings.
+// A node counts at least this many bytes for an event, in addition to its strings.
 constexpr size_t kMinEventBytes = 176;
 
 class PageSizer {
@@ -39,7 +39,7 @@ class PageSizer {
     uint32_t events = 0;  // for nodes before 0.6.0, which ignore `bytes`
   };
 
-  // For a request that is sent now. `watches` includes this one.
+  // Returns the limits for a request that is being sent. `watches` includes this watch.
   Limits on_request(ConnectionId connection, base::Duration round_trip, size_t watches);
   void on_page(const EventsPage& page, base::Duration took);
 
@@ -49,7 +49,7 @@ class PageSizer {
   size_t last_bytes_ = 0;
   base::Duration last_took_;
   bool node_ignores_bytes_ = false;
-  size_t event_bytes_ = kMinEventBytes;  // if so, the average of the last page that had events
+  size_t event_bytes_ = kMinEventBytes;  // if node_ignores_bytes_, the last nonempty page's average
 };
 
 }  // namespace holdfast::client

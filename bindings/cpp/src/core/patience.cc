@@ -12,7 +12,7 @@ using base::kNever;
 
 namespace {
 
-// An answer that takes longer tells of a stopped or crowded node, not of its distance.
+// A slower response indicates a paused or overloaded node, not network distance.
 constexpr Duration kMaxRoundTrip = Duration::from_ms(1500);
 constexpr Duration kAssumedRoundTrip = Duration::from_ms(700);  // until one has been measured
 constexpr Duration kRoundTripJitter = Duration::from_ms(100);
@@ -58,7 +58,7 @@ void Patience::on_overdue(Instant now) {
   forget_at_ = now + kForgetOverdue;
 }
 
-// A tunnel accepts at once, however far its other end is. So an answer counts before that.
+// Prefers response time to connect time: a tunnel accepts at once, even if its far end is distant.
 Duration Patience::round_trip() const {
   return std::min(quickest_.value_or(connect_time_.value_or(Duration{})), kMaxRoundTrip);
 }
@@ -80,21 +80,22 @@ Duration Patience::least_wait(const Silence& silence) const {
 }
 
 Duration Patience::link_wait(const Silence& silence) const {
-  // A full link loses packets, and TCP pauses before it sends them again.
+  // A saturated link drops packets, and TCP waits before it retransmits them.
   Duration wait = silence.is_mid_answer ? kDeadConnection : limit_of(silence.of);
-  // A node can't answer before the requests have arrived, and a tunnel or a proxy hides how far
-  // they have come.
+  // Allow time for the upload: a node can't respond until the requests have arrived, and a tunnel
+  // or proxy hides their progress.
   if (!HF_MUTANT(upload_gets_no_time)) {
     wait = wait + kThinLinkPerByte * static_cast<int64_t>(silence.upload_bytes) * 2;
   }
-  // A dial moves no bulk, and a machine that comes back must be found soon.
+  // An unrelayed dial doubles at most once: it moves little data, and a machine that has recovered
+  // must be found quickly.
   int doubled = doublings(silence.since);
   if (silence.of == Silence::Of::kDial) doubled = 0;
   if (silence.of == Silence::Of::kDialAfterSilence) doubled = 1;
   wait = std::min(wait * (int64_t{1} << doubled), kMaxLinkWait) +
          std::max(silence.farthest, round_trip()) * 2;
-  // The first response may be as late as the connection was. Otherwise each slow relayed connection
-  // would be closed just before it could be used.
+  // The first response may be as slow as connecting was. Without this allowance, each slow relayed
+  // connection would be closed just before it could be used.
   if (connect_time_ && !quickest_) wait = std::max(wait, *connect_time_ * 3 / 2);
   if (silence.leases_end == kNever) return wait;
   return std::min(wait, (silence.leases_end - silence.since) / 2);

@@ -22,7 +22,7 @@ using base::Instant;
 using base::kNever;
 
 // A member's own address always leads to the same node, so more attempts would only add to its
-// load. Until the members are known, several endpoints are assumed to be their addresses.
+// load. Until the members are known, only a sole endpoint is treated as a possible load balancer.
 bool Router::may_be_balancer(uint32_t index) const {
   const std::string& address = nodes_[index].address;
   if (!was_given(index) || address.starts_with("unix:")) return false;
@@ -58,8 +58,8 @@ Instant Router::next_attempt_at(uint32_t index) const {
     return other.is_shown() && other.owes_since() > since;
   });
   if (has_other_node || HF_MUTANT(one_attempt_at_a_time)) return kNever;
-  // On a slow link, each attempt occupies a connection on a healthy node. So they are spread over
-  // the time that is left, and a client that can wait for a timeout doesn't overlap them at all.
+  // On a slow link, each attempt occupies a connection on a healthy node. So attempts are spread
+  // over the remaining time, and don't overlap at all if the client can wait for a timeout.
   const base::Duration share = (needs_.next_deadline - since) / int64_t{kMaxAttempts};
   const base::Duration wait = std::max(share, kPatience) + node.patience.round_trip();
   if (node.patience.is_accepted() || unaccepted_attempts(index).empty()) return since + wait;
@@ -82,7 +82,7 @@ void Router::set_overdue_attempts_aside(Instant now, Effects& fx) {
   }
 }
 
-// The next round of the search, or the next step of a survey, connects again.
+// Leaves the node idle, so that the next round of the search or step of a survey reconnects.
 void Router::set_attempt_aside(uint32_t index) {
   Node& node = nodes_[index];
   set_aside_.emplace(index, node);
@@ -98,7 +98,8 @@ Router::Attempts::iterator Router::find_attempt(ConnectionId connection) {
                            [](auto& each) { return each.second.connection; });
 }
 
-// The current attempt is set aside in turn, because a completed handshake is not yet a response.
+// Makes a set-aside attempt the current one. The attempt that it replaces stays open, set aside,
+// because the resumed one may only have completed its handshake, and may never respond.
 void Router::resume_attempt(ConnectionId connection) {
   const auto attempt = find_attempt(connection);
   if (attempt == set_aside_.end()) return;

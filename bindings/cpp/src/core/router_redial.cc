@@ -1,4 +1,4 @@
-// Router: dialling anew, beside an overdue connection (patience.h) or to a member that was lost.
+// Router: reconnecting to a node whose connection is overdue (patience.h) or has closed.
 #include <algorithm>
 #include <utility>
 
@@ -43,7 +43,7 @@ Instant Router::overdue_at(uint32_t index) const {
   return node.patience.overdue_at(silent);
 }
 
-// A follower's connection is kept too: it may be the relay of the leader's.
+// A follower's overdue connection is kept too, because it may relay the connection to the leader.
 void Router::on_overdue(uint32_t index, Instant now, Effects& fx) {
   Node& node = nodes_[index];
   const bool is_up = node.state == Node::State::kUp;
@@ -87,7 +87,7 @@ void Router::close_replaced(Effects& fx) {
   for (auto next = kept_.begin(); next != kept_.end();) {
     const auto& [index, kept] = *next++;
     const Node& node = nodes_[index];
-    // Behind a balancer, a follower may answer the new dial. That is no answer of the leader.
+    // Behind a load balancer the new connection may reach a follower instead of the leader.
     const bool is_replaced = node.is_shown() && (index != doubted_ || node.id == kept.id);
     if (is_replaced) close_kept(kept.connection, fx);
   }
@@ -97,11 +97,12 @@ void Router::close_replaced(Effects& fx) {
   }
 }
 
-// Otherwise all clients would shake hands with a restarted node at once, when it wins an election.
+// Reconnects to members in advance. Otherwise all clients would start TLS handshakes with a
+// restarted node at the same moment, when it wins an election.
 void Router::dial_lost_members(Instant now, Effects& fx) {
   for (uint32_t i = 0; i < nodes_.size() && leader() != 0; ++i) {
     Node& node = nodes_[i];
-    // Nothing waits for a handshake that has begun, and a new one would only lengthen the queue.
+    // Don't time out a TLS handshake: no call is waiting for it, and a new one would only add load.
     const bool is_unreached =
         node.state == Node::State::kConnecting && !node.patience.is_accepted();
     if (is_unreached && overdue_at(i) <= now) on_overdue(i, now, fx);

@@ -1,4 +1,4 @@
-// Router: the choice of a relay, a node that passes calls on to a node that can't be dialled.
+// Router: choosing a relay, a node that forwards calls to a node that the client can't reach.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -18,12 +18,12 @@ void Router::on_needs_relay(ConnectionId connection, bool only_local, base::Inst
   ask_relay(*target, now, fx);
 }
 
-// G11: the fault that cuts the client off from the leader may cut off a follower too. So a relay
-// that has failed goes last, and one that names the leader first. Of equals, the one that answered
-// last is the least likely to stand still.
+// G11: the fault that cuts the client off from the leader may cut off a follower too. So relays
+// that have failed rank last, and those that name the target as the leader rank first. Ties go to
+// the relay that responded most recently, which is the least likely to be paused.
 uint32_t Router::choose_relay(uint32_t target) const {
   const Node::Relaying& relaying = nodes_[target].relaying;
-  // Otherwise each client of a crowd would make a relay dial a node that is down.
+  // Wait until the target is named as leader, or many clients would make relays dial a dead node.
   const bool is_dialled = !relaying.only_local && !nodes_[target].is_detour;
   if (is_dialled && relaying.waits_for_naming && !is_named(target)) return kNoNode;
   const std::vector<uint32_t>& failed = nodes_[target].failed_relays;
@@ -63,15 +63,15 @@ void Router::allow_relay(uint32_t target, base::Instant now, Effects& fx) {
   if (node.state == Node::State::kConnecting && lacks_one) ask_relay(target, now, fx);
 }
 
-// A follower that was cut off a moment ago still names the leader, and then stays silent. A lease
-// can't wait for that attempt to time out, so the next relay is asked beside it.
+// A follower that was just partitioned still names the leader, but can't relay to it. A lease can't
+// wait for that attempt to time out, so the next relay is asked in parallel.
 base::Instant Router::next_relay_at(uint32_t target) const {
   const bool is_useful = is_named(target) && choose_relay(target) != kNoNode;
   return is_useful ? nodes_[target].relaying.next_at : base::kNever;
 }
 
-// G11: a leader may seem silent because its relay is dead. A long poll would leave the relay's
-// connection unsuspected for kNewsWaitMs, so the search begins with a ping there.
+// G11: a leader may seem unresponsive because its relay is dead. A long poll wouldn't reveal that
+// for kNewsWaitMs, so the search begins by pinging the relays.
 //
 // A relay before 0.6.0 gets no ping. It closes the old connection when it is asked for a new one,
 // so reconnecting sooner would lose more leases to responses that are only late.
@@ -83,9 +83,9 @@ void Router::ping_relays(base::Instant now) {
   }
 }
 
-// G11: a relay may have become the leader since it connected the client to other nodes. If its host
-// has died, the search would wait on those connections for news that can't arrive. They carry no
-// renewals, so closing them discards no late response that could save a lease.
+// G11: closes the connections relayed by the unresponsive leader, which may have been a follower
+// when they were opened. If its host has died, their long polls would never report a new leader.
+// They carry no renewals, so closing them discards no late response that could save a lease.
 void Router::close_relayed_by_doubted(base::Instant now, Effects& fx) {
   if (HF_MUTANT(search_through_dead_leader)) return;
   for (uint32_t i = 0; i < nodes_.size(); ++i) {

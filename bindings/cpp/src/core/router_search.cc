@@ -1,4 +1,4 @@
-// Router: the search for a leader. Whom to dial and ask, and whom to believe.
+// Router: the search for a leader: which nodes to connect to and query, and which to trust.
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -23,13 +23,13 @@ void Router::seek(Instant now, Effects& fx) {
                                                     nodes_[doubted_].address + " does not respond");
   for (Node& node : nodes_) {
     node.names = kNoNode;
-    // The former leader may lead still. That is no news to a question of an earlier search.
+    // The former leader may still lead, which a long poll from an earlier search wouldn't report.
     if (node.is_waiting() && node.seen_news != kSeenNoLeader) node.ping_at = now;
     if (node.seen_news != 0) node.seen_news = kSeenNoLeader;
   }
   close_relayed_by_doubted(now, fx);
   ping_relays(now);
-  // A node that names itself active and yet refuses must not be asked without a pause.
+  // Rate-limit the rounds, or a node that claims to lead but rejects calls would cause a busy loop.
   next_round_ = last_round_.ns == 0 ? now : std::max(now, last_round_ + kMinRound);
   if (next_round_ <= now) round(now, fx);
 }
@@ -58,7 +58,7 @@ void Router::round(Instant now, Effects& fx) {
   next_round_ = now + kMinRound + Duration{static_cast<int64_t>(random_.below(span))};
 }
 
-// The client's thread sleeps while no node needs anything.
+// No round is scheduled until some node is due, so that the client's thread can sleep.
 Instant Router::next_round() const {
   if (!seeking_) return kNever;
   Instant first = kNever;
@@ -66,7 +66,7 @@ Instant Router::next_round() const {
   return std::max(first, next_round_);
 }
 
-// When the node is to be dialled, asked or given up.
+// When the search must next connect to the node, query it, or time out its connection.
 Instant Router::due_at(uint32_t index) const {
   const Node& node = nodes_[index];
   if (node.connection == 0) return node.keep ? redial_at(index) : kNever;
@@ -86,7 +86,7 @@ Instant Router::redial_at(uint32_t index) const {
   return node.retry_at + std::clamp(share, Duration{}, kMaxQuietRedial);
 }
 
-// A node of this cell will tell of the next leader.
+// Whether a connected node of the client's cell supports long polls, and so will report a leader.
 bool Router::expects_news() const {
   return std::ranges::any_of(nodes_, [this](const Node& node) {
     return node.is_shown() && node.seen_news != 0 && cell_.id != 0 && node.cell.id == cell_.id;
@@ -97,7 +97,7 @@ bool Router::is_named(uint32_t index) const {
   return std::ranges::find(nodes_, index, &Node::names) != nodes_.end();
 }
 
-// -- questions and answers ------------------------------------------------------------------------
+// -- status requests and responses ----------------------------------------------------------------
 
 void Router::on_asked(const Question& question, Instant now) {
   Node& node = nodes_[question.node];
@@ -108,11 +108,11 @@ void Router::on_asked(const Question& question, Instant now) {
   }
 }
 
-// Notes who answered. False: nothing that this node says is believed.
+// Records a node's status. Returns false if the node isn't known to be in an acceptable cell.
 bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Effects& fx) {
   Node& node = nodes_[index];
   if (was_given(index) && status.cell != node.cell.id && !is_barred(status.cell)) {
-    for (Node& each : nodes_) each.stranger.clear();  // they may be of this cell
+    for (Node& each : nodes_) each.stranger.clear();  // the rejected nodes may be in this cell
   }
   node.answered = true;
   node.claims_lead = node.is_eligible = false;
@@ -128,7 +128,7 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
   node.ticket = {{status.ticket}, status.ticket_kept_until_ms};
   const auto given = std::span(nodes_).first(configured_);
   if (counts(index)) {
-    // A stray cell's node knows no way to the members of the client's cell.
+    // A node of an unrelated cell can't relay calls to the members of the client's cell.
     const bool is_stray = cell_.id != 0 && status.cell != cell_.id &&
                           std::ranges::any_of(given, [this](const Node& each) {
                             return each.is_shown() && each.cell.id == cell_.id;
@@ -141,11 +141,11 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
   if (index == leader_) lose_leader();
   const bool barred = is_barred(status.cell);
   if (status.cell == 0 && !barred)
-    return false;  // it is founded or joins, and shows its cell later
+    return false;  // the node is bootstrapping or joining, and will report its cell later
   node.id = 0;
   node.cell = {};
   const bool has_tried_enough = barred ? ++node.turn % kQuickTurns == 0 : !node.stranger.empty();
-  if (has_tried_enough) node.backoff = kMaxBackoff;  // spare the other cell
+  if (has_tried_enough) node.backoff = kMaxBackoff;  // limits the load on the other cell
   const std::string id = status.cell != 0 ? cell_text(status.cell) : "not bootstrapped yet";
   const std::string there = " (" + id + ") answers at " + node.address;
   const bool knows_cell =
@@ -156,7 +156,7 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
                        ", but no configured endpoint has reported a cell ID to compare it with";
   if (barred) {
     node.stranger = "a cell" + there + ", but the endpoints require cell " + cell_text(named_cell_);
-    node.answered = false;  // so it is absent, and no choice of a cell waits for it
+    node.answered = false;  // marks the node as absent, so that CellChoice doesn't wait for it
   }
   fx.closes.push_back(node.connection);
   fx.log(LogLevel::debug, node.stranger);
@@ -177,11 +177,11 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
   if (index == doubted_ && !kept_.contains(index)) doubted_ = kNoNode;
   if (!admit(index, status, now, fx)) return;
   named_ = kNoNode;
-  // Ballots of active leaders only grow: one that was stopped, wakes, and still thinks that it
-  // leads is not believed.
+  // The ballots of active leaders only increase. So ignore a former leader that resumes after a
+  // pause and still believes that it leads.
   if (status.active && status.cell == cell_.id && status.ballot >= cell_.ballot) {
     if (!is_second_address(index, asked_at)) return accept_leader(index, load, now);
-    node.seen_news = kSeenNoLeader;  // so the next question doesn't wait
+    node.seen_news = kSeenNoLeader;  // so that the next long poll returns at once
     return;
   }
   node.claims_lead = status.active && status.cell != cell_.id;
@@ -191,8 +191,9 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
   }
 }
 
-// A move to another address of the leader repeats all calls. So that address must have been quicker
-// than the present one, or late answers would move the calls to and fro.
+// Whether the node is the current leader at a second address, which the client should ignore.
+// Switching resends all calls, so it is done only if the new address responded faster. Otherwise
+// late responses would move the calls back and forth.
 bool Router::is_second_address(uint32_t index, Instant asked_at) const {
   const Node* present = presumed_node();
   const Node& node = nodes_[index];
@@ -201,18 +202,18 @@ bool Router::is_second_address(uint32_t index, Instant asked_at) const {
   return leader() != 0 || asked_at < present->asked_at;
 }
 
-// The named node says for itself whether it leads.
+// Records that node `by` has named a leader. Only that leader's own status is accepted as proof.
 void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, Effects& fx) {
   const uint32_t index = find_and_keep(status.leader, status.leader_address, status.cell);
   if (index == kNoNode) return;
   named_ = nodes_[by].names = index;
-  // Older nodes can't pass calls on to a moved member, but it may have another's address.
+  // Older nodes can't relay to a member that has moved, but it may be at another member's address.
   for (size_t i = 0; nodes_[index].is_displaced && i < status.members.size(); ++i) {
     find_and_keep(/*id=*/0, status.members[i].address, status.cell);
   }
   Node& named = nodes_[index];
   if (named.state == Node::State::kIdle) connect(index, now, fx);
-  // A waiting question is silent both on a dead connection and until the leader is active.
+  // Schedule a ping: a long poll on a dead connection looks like one to a leader that isn't active.
   const Duration wait = named.patience.least_wait(silence(Silence::Of::kLeader, now));
   named.ping_at = std::min(named.ping_at, now + wait / 2);
 }
@@ -227,7 +228,7 @@ void Router::accept_leader(uint32_t index, const Load& load, Instant now) {
   check_at_ = now + (load.ordinary ? kPatience * 2 : kQueuedPatience);
 }
 
-// Another cell is no reason to leave a leader.
+// Runs only while no leader is known: a client never leaves its leader because another cell exists.
 bool Router::choose_cell(bool has_leases, Duration call_timeout, const Load& load, Instant now) {
   objection_.clear();
   sees_two_cells_ = false;
@@ -246,7 +247,7 @@ bool Router::choose_cell(bool has_leases, Duration call_timeout, const Load& loa
     choose_again_at_ = std::min(choose_again_at_, verdict.until);
     if (objection_.empty()) objection_ = std::move(verdict.objection);
     if (!node.is_eligible || !node.claims_lead) continue;
-    // Another cell's ballots have nothing to do with the old one's.
+    // Ballots of different cells are not comparable.
     if (HF_MUTANT(old_cells_ballots) && node.cell.ballot < cell_.ballot) continue;
     if (best == kNoNode || node.cell.ballot > nodes_[best].cell.ballot) best = i;
   }

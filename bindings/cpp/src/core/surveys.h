@@ -1,7 +1,7 @@
-// Surveys: asking every member of the cell how it is (Cell::status).
+// Surveys: collects the status of every member of the cell, for Cell::status().
 //
-// A survey begins with the given nodes, and goes on to the members that they name. Only the answers
-// of nodes that count (router.h) are shown, and only those nodes are asked to verify their disks.
+// A survey queries the configured endpoints, and then the members that they list. If a member's
+// address leads to an unknown cell (Router::counts), that node is not reported or asked to verify.
 #pragma once
 
 #include <optional>
@@ -11,8 +11,8 @@
 
 namespace holdfast::client {
 
-// A survey waits this long for the others after the first node answered, or after their last sign
-// of life, and two round trips more.
+// After the first response, a survey waits this long plus two round trips for the other nodes. Any
+// activity on a pending node's connection restarts the wait.
 constexpr base::Duration kSurveyWait = base::Duration::from_ms(1000);
 constexpr base::Duration kSurveyStep = base::Duration::from_ms(20);
 
@@ -27,9 +27,9 @@ class Surveys {
   explicit Surveys(Router& router) : router_(router) {}
 
   void begin(Ref ref, StatusRequest request, base::Instant now, base::Instant deadline);
-  // Connects to the nodes, and completes the surveys that are over. Returns what is to be asked.
+  // Connects to the nodes, and completes finished surveys. Returns the status requests to send.
   std::vector<Question> step(base::Instant now, Effects& fx);
-  // After the router has seen the answer.
+  // Call this after the router has processed the response.
   void on_status(uint64_t survey, uint32_t node, const StatusResponse& status, base::Instant now);
   void fail_all(const Failure& why, Effects& fx);
   bool awaits_first_response() const;
@@ -37,8 +37,8 @@ class Surveys {
 
  private:
   struct Asked {
-    bool tried = false;     // connecting was tried
-    bool detoured = false;  // the same through another node
+    bool tried = false;     // a connection was attempted
+    bool detoured = false;  // a connection through a relay was attempted
     std::optional<StatusRequest> request;
     ConnectionId connection = 0;  // on which the request was sent
     std::optional<StatusResponse> status;
@@ -49,7 +49,7 @@ class Surveys {
     StatusRequest request;
     base::Instant deadline;
     base::Instant next_step;
-    std::vector<Asked> nodes;  // parallel to the router's
+    std::vector<Asked> nodes;  // indexed like Router::nodes()
     base::Instant first_answer = base::kNever;
     base::Duration round_trip = {};  // to the farthest node that has answered
   };

@@ -22,7 +22,7 @@ bool share_a_lock(const locks::Acquire& a, const locks::Acquire& b) {
 
 }  // namespace
 
-// An acquire of several locks counts in the line of its first one, but never waits there.
+// An acquire of several locks is counted in its first lock's line, but is never queued there.
 Waits::LineKey Waits::key_of(const Op& acquire) {
   const auto& locks = acquire.body<locks::Acquire>().locks;
   return {acquire.session, locks.empty() ? std::string() : locks.front().name};
@@ -60,7 +60,7 @@ void Waits::admit(Op& op, Wait& wait, Line* line) {
 }
 
 void Waits::submit(Op& op) {
-  if (op.in_flight != 0) return;  // it went ahead
+  if (op.in_flight != 0) return;  // it was pipelined with its session's open
   if (op.kind == OpKind::kConvert || !may_hold_already(op.body<locks::Acquire>())) {
     return outbox_.submit(op);
   }
@@ -98,7 +98,7 @@ void Waits::leave_line(const Op& acquire, const Wait& wait) {
     --line.admitted;
     --admitted_;
   }
-  // One wait of each line is always at the cell: its end moves the line on.
+  // Each line always has at least one admitted wait, whose completion advances the line.
   while (!line.queued.empty() && (line.admitted == 0 || admitted_ < crowd_)) {
     if (HF_MUTANT(line_stands_still)) return;
     const CallId next = line.queued.extract(line.queued.begin()).value();
