@@ -1,4 +1,4 @@
-// How a client proves its name (docs/tls.md).
+// The TLS settings with which a client authenticates (docs/tls.md).
 #pragma once
 
 #include <memory>
@@ -10,8 +10,8 @@
 
 namespace holdfast {
 
-// The name of a file, made from any string or path. It takes one word, which is zero when it is
-// empty: so it fits into the room that an older program leaves in a struct (spare.h).
+// A file name, constructed from any string or path. It occupies one word, which is zero by default,
+// so that it fits into the reserved space of an older program's struct (spare.h).
 class FileName {
  public:
   FileName() = default;
@@ -31,10 +31,10 @@ class FileName {
   std::unique_ptr<std::string> text_;
 };
 
-// Files in PEM form. They are read again when they change.
+// Paths of PEM files. The files are reloaded when they change.
 struct TlsOptions {
-  FileName cacert = {};  // the cell's CA, or several; with it, TCP connections always use TLS
-  FileName cert = {};    // with `key`; without them the client's name is "*"
+  FileName cacert = {};  // the cell's CA certificates; if set, TCP connections always use TLS
+  FileName cert = {};    // used with `key`; without them the client's identity is "*"
   FileName key = {};
 };
 
