@@ -10,9 +10,9 @@ namespace holdfast::detail {
 
 namespace {
 
-// A wait with a shorter timeout gives the cell this long to open its session.
+// A wait allows at least this long for its session to open, even if its timeout is shorter.
 constexpr base::Duration kLeastTimeToOpen = base::Duration::from_ms(1000);
-// Between two attempts to open or close one. An attempt may fail at once, as when two cells answer.
+// The delay between attempts to open or close a session, since an attempt may fail immediately.
 constexpr base::Duration kRetryPause = base::Duration::from_ms(100);
 
 Failure wait_cancelled() {
@@ -35,7 +35,7 @@ void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, A
   if (const auto session = living(slot)) return then(session, nullptr);
   const base::Instant now = rpc::boottime_now();
   slot.parked.push_back({wait, std::move(asks), std::move(then), now});
-  // A try ends a moment after its open would fail, since that failure says more.
+  // A non-blocking acquire times out just after its open would, whose error is more informative.
   const base::Duration least = wait->tries ? request_timeout_ + kRetryPause : kLeastTimeToOpen;
   time_out_at(std::max(wait->until, now + least), wait);
   open(ttl_ms);
@@ -45,7 +45,8 @@ bool CellSessions::cancel(const Wait& wait) {
   const auto [slot, parked] = find(wait);
   if (slot == nullptr) return false;
   if (!cell_.engine->core().was_sent(wait.ahead)) return fail(wait, wait_cancelled());
-  // As after any cancel, the lock is back before the caller hears. That needs the session.
+  // The pipelined acquire may have been granted. Wait for the session, so that the lock can be
+  // released before the caller returns, as after any cancel.
   fail_at(rpc::boottime_now() + client::kCancelGrace, parked->wait, wait_cancelled());
   return true;
 }
@@ -64,7 +65,7 @@ std::shared_ptr<SessionState> CellSessions::living(Slot& slot) {
   return state;
 }
 
-// A session can be lost while it has no state.
+// Watches for the loss of the session, which can happen while it has no SessionState.
 void CellSessions::watch(client::SessionId session, std::weak_ptr<SessionState> state) {
   auto on_event = [weak = cell_.weak_from_this(),
                    state = std::move(state)](const client::SessionEvent& event) {
@@ -85,7 +86,7 @@ void CellSessions::let_go(client::SessionId session) {
   close(leases_.extract(found).mapped());
 }
 
-// Until the cell answers. If the core changes its cell meanwhile, it ends the call unsent.
+// Retries until the cell responds. If the core switches cells, it fails the call unsent.
 void CellSessions::close(const Lease& lease) {
   if (cell_.engine->core().router().cell_id() != lease.cell) return;
   auto begin = [id = lease.id](Core& core, Ref ref, base::Instant now, Effects& fx) {
@@ -105,8 +106,8 @@ void CellSessions::open(uint64_t ttl_ms) {
   Slot& slot = slots_.at(ttl_ms);
   if (slot.parked.empty() || std::exchange(slot.is_opening, true)) return;
   const Parked& first = slot.parked.front();
-  // Waits come and go, and each has its own timer. The open outlasts them: on slow disks a program
-  // that polls would otherwise begin anew each time, and never get its lock.
+  // Each wait has its own timer, but the open continues after they time out. Otherwise, with slow
+  // disks, a program that polls would restart the open each time, and never get its lock.
   cell_.engine->set_on_exit([weak = cell_.weak_from_this()] {
     if (const auto cell = weak.lock()) cell->sessions.on_exit();
   });
@@ -117,7 +118,7 @@ void CellSessions::open(uint64_t ttl_ms) {
   };
   cell_.start(std::move(begin), [weak = cell_.weak_from_this(), ttl_ms](Outcome&& outcome) {
     const auto cell = weak.lock();
-    if (cell == nullptr) return;  // so no wait is left
+    if (cell == nullptr) return;  // a wait keeps its cell alive, so none is left
     if (const auto* opened = std::get_if<client::Opened>(&outcome)) {
       return cell->sessions.on_opened(ttl_ms, *opened);
     }
@@ -147,7 +148,7 @@ void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
     if (!is_outage || each.wait->is_cancelled) {
       fail(*each.wait, failure);
     } else if (each.wait->tries || (!has_opened_ && each.wait->until == base::kNever)) {
-      // A wait that joined this attempt late has the rest of its own time for the next one.
+      // A wait that joined this attempt late may use the rest of its timeout for the next attempt.
       fail_at(each.since + request_timeout_, each.wait, failure);
     }
   }
@@ -165,7 +166,7 @@ void CellSessions::fail_at(base::Instant at, const std::shared_ptr<Wait>& wait,
   });
 }
 
-// The message describes the endpoints as they are when the time is up.
+// The error message is built when the timer fires, so that it describes the endpoints at that time.
 void CellSessions::time_out_at(base::Instant at, const std::shared_ptr<Wait>& wait) {
   if (at == base::kNever) return;
   cell_.engine->call_at(at, [weak = std::weak_ptr(wait), since = rpc::boottime_now()] {
@@ -189,7 +190,7 @@ bool CellSessions::fail(const Wait& wait, const Failure& failure) {
   return true;
 }
 
-// If the acquire that goes ahead is still unsent, the open goes on without it.
+// If the pipelined acquire is still unsent, only it is cancelled, and the open continues.
 void CellSessions::cancel_if_unwanted(const Slot& slot) {
   if (!slot.parked.empty() || !slot.is_opening) return;
   cell_.engine->with_core([ahead = slot.ahead](Core& core, base::Instant now, Effects& fx) {
@@ -197,7 +198,7 @@ void CellSessions::cancel_if_unwanted(const Slot& slot) {
   });
 }
 
-// An open that has outlasted its waits may have taken a lock that isn't given back yet.
+// An open that has outlived its waits may have acquired a lock that is not released yet.
 void CellSessions::on_exit() {
   for (const auto& [ttl_ms, slot] : slots_) {
     cancel_if_unwanted(slot);

@@ -1,13 +1,13 @@
-// CellSessions: the sessions behind Cell::lock(), one for each TTL, and the waits that need one.
+// CellSessions: the implicit sessions of Cell::lock(), one per TTL, and the waits that need one.
 //
-// A wait begins the open of a session, which goes on until the program ends. The session stays open
-// until it is lost or the cell is closed. Nothing here decides who holds a lock: a grant lives and
-// dies with the session that got it. Everything runs on the engine's thread.
+// The first wait starts opening a session, and that open can outlive the wait, until the program
+// exits. A session stays open until it is lost or the cell is closed. Nothing here decides who
+// holds a lock: a grant is lost with its session. Everything runs on the engine's thread.
 //
-// A lost lease is closed once the program has released all of its grants. After an outage, its
-// holds and waits would otherwise be in everybody's way for one more TTL. The core can't do that
-// for any session (see leasing::lose), but these have no lock-delay, no minimum hold, and no secret
-// that the program knows.
+// A lost lease is closed once the program has released all of its grants. Otherwise, after an
+// outage, its holds and waits would block other clients for another TTL. That is unsafe for
+// sessions in general (see leasing::lose), but these have no lock-delay, no minimum hold, and no
+// secret that the program knows.
 #pragma once
 
 #include <functional>
@@ -22,18 +22,18 @@ namespace holdfast::detail {
 
 class CellSessions {
  public:
-  // Gets either a session or a failure.
+  // A callback that receives either a session or a failure.
   using Then = std::function<void(const std::shared_ptr<SessionState>&, const client::Failure*)>;
 
   CellSessions(CellState& cell, base::Duration request_timeout)
       : cell_(cell), request_timeout_(request_timeout) {}
 
-  // Calls `then` once: now, or when the session is open, or when the wait can't go on. `asks` is
-  // the acquire that it will make.
+  // Calls `then` exactly once: immediately, when the session has opened, or when the wait fails.
+  // `asks` is the acquire that `then` will make, which may be pipelined with the open.
   void provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, client::AcquireCall asks,
                Then then);
-  bool cancel(const Wait& wait);  // false: it doesn't wait for a session
-  // Count the grants that the program has. They ignore a session that the program has opened.
+  bool cancel(const Wait& wait);  // returns false if `wait` isn't waiting for a session
+  // These count the program's grants in a session. They ignore explicitly opened sessions.
   void retain(client::SessionId session);
   void let_go(client::SessionId session);
 
@@ -46,17 +46,17 @@ class CellSessions {
   };
   struct Slot {
     std::optional<client::Opened> opened;
-    // Weak, because a state keeps its cell alive. It is made anew from `opened`.
+    // Weak, because a SessionState keeps its cell alive. It is recreated from `opened` on demand.
     std::weak_ptr<SessionState> state;
     bool is_opening = false;
     std::list<Parked> parked;  // the oldest first
-    client::CallId ahead = 0;  // the acquire that went with the open
-    bool is_used = false;      // a wait has got the session
+    client::CallId ahead = 0;  // the acquire that was pipelined with the open
+    bool is_used = false;      // the session has been given to a wait
   };
   struct Lease {
     base::LeaseId id;
-    uint64_t cell = 0;  // in another cell, that id is somebody else's
-    size_t users = 1;   // the session until it is lost, and each grant until it is released
+    uint64_t cell = 0;  // the lease's cell; elsewhere the same ID may be another client's lease
+    size_t users = 1;   // one for the session until it is lost, plus one per unreleased grant
   };
   struct Place {
     Slot* slot = nullptr;  // null: the wait isn't parked
@@ -71,7 +71,7 @@ class CellSessions {
   void on_opened(uint64_t ttl_ms, const client::Opened& opened);
   void on_failed(uint64_t ttl_ms, const client::Failure& failure);
   bool fail(const Wait& wait, const client::Failure& failure);
-  void cancel_if_unwanted(const Slot& slot);  // its open
+  void cancel_if_unwanted(const Slot& slot);  // cancels the slot's open if no wait needs it
   void on_exit();
   void fail_at(base::Instant at, const std::shared_ptr<Wait>& wait, const client::Failure& failure);
   void time_out_at(base::Instant at, const std::shared_ptr<Wait>& wait);

@@ -1,4 +1,4 @@
-// The client's log, and the cause of a loss.
+// The API for the client's log callback, and for the cause of a lost session or grant.
 #include <holdfast/holdfast.h>
 
 #include <chrono>

@@ -1,4 +1,4 @@
-// Reading the fields that public results keep behind `spare.more`.
+// Accessors for the fields that public result structs store in `spare.more` (see spare.h).
 #include "rpc/results/later_fields.h"
 
 namespace holdfast {

@@ -1,7 +1,7 @@
-// LossForwarder: an on_lost callback of a language binding, which only passes the loss on.
+// LossForwarder: marks an on_lost callback that belongs to a language binding, not to the program.
 //
-// A loss that reaches a program's callback is logged as info. A binding needs to hear of losses
-// even if its program has set no callback, and those losses must remain warnings.
+// A loss is logged as info if the program has a callback for it. A binding installs its callback
+// even if the program has set none, and those losses must still be logged as warnings.
 #pragma once
 
 #include <holdfast/holdfast.h>

@@ -1,4 +1,4 @@
-// Cell: the rules of access, and the caller's name.
+// The methods of Cell for access rules and for the caller's identity.
 #include <holdfast/holdfast.h>
 
 #include "bindings/cpp/src/api/cell_state.h"
