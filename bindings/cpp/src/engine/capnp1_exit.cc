@@ -17,7 +17,7 @@
 namespace holdfast::client::capnp1_exit {
 namespace {
 
-// After this long an engine resumes by itself, because a lease matters more than a clean exit.
+// The pause is limited to this, because keeping a lease matters more than a clean exit.
 constexpr std::chrono::milliseconds kLongestPause{200};
 static_assert(kLongestPause.count() < base::kMinLeaseTtlMs / 2, "every lease survives the pause");
 
@@ -33,8 +33,8 @@ Threads& threads() {
   return all.get([] { return Threads(); });
 }
 
-// All of KJ's promises of one constant kind share a static node. Its destructor only overwrites its
-// vtable pointer, so restoring that pointer makes the node usable again.
+// KJ's constant promises, such as READY_NOW, each share a static node. Its destructor only
+// overwrites the vtable pointer, so restoring that pointer makes the node usable again.
 struct ConstantNode {
   kj::Promise<void> promise;
   void** place = reinterpret_cast<void**>(&kj::_::PromiseNode::from(promise));
@@ -76,8 +76,8 @@ struct PauseAtExit {
   }
   ~PauseAtExit() { pause_engines(); }
 };
-// Constructed before the library's other static objects, so the engines pause only after
-// at_exit.cc has let them settle.
+// Constructed before the library's other static objects, and so destroyed after them. The engines
+// therefore pause only after at_exit.cc has waited for pending releases.
 [[gnu::init_priority(102)]] const PauseAtExit pause_at_exit;
 
 }  // namespace

@@ -13,10 +13,10 @@ namespace holdfast::client {
 
 namespace {
 
-// How long a blocked destination may delay Cell::close(), and then exit().
+// The longest that a blocked destination may delay each of Cell::close() and exit().
 constexpr std::chrono::milliseconds kLogFlushWait{250};
 
-// Names and the nodes' messages must not forge a line or control a terminal.
+// Escapes the text, so that a lock name or node's error can't forge a line or control a terminal.
 std::string escaped(std::string_view text) {
   const std::string quoted = fmt::format("{:?}", text);
   return quoted.substr(1, quoted.size() - 2);
@@ -27,7 +27,7 @@ std::string_view level_name(LogLevel level) {
   return level == LogLevel::info ? "info" : "warning";
 }
 
-// gmtime_r() takes a lock, which a fork() could copy while this thread holds it.
+// Avoids gmtime_r(), which takes a lock that a concurrent fork() could copy while it is held.
 std::string utc_text(std::chrono::system_clock::time_point at) {
   const auto day = std::chrono::floor<std::chrono::days>(at);
   const std::chrono::year_month_day date(day);
@@ -43,7 +43,7 @@ void write_entry_to_stderr(const LogQueue::Entry& entry) {
       fmt::format("{} holdfast {}: {}\n", utc_text(entry.at), level_name(entry.level), entry.text));
 }
 
-// All cells share it. A forked child starts with an empty one.
+// All cells share this queue. A forked child starts with an empty one.
 LogQueue& stderr_queue() {
   static PerProcess<std::shared_ptr<LogQueue>> queue;
   return *queue.get([] { return std::make_shared<LogQueue>(write_entry_to_stderr); });
@@ -52,7 +52,7 @@ LogQueue& stderr_queue() {
 }  // namespace
 
 void ClientLog::set_callback(LogLevel level, Callback callback) {
-  std::shared_ptr<LogQueue> queue;  // destroyed after the mutex is released, as it may own anything
+  std::shared_ptr<LogQueue> queue;  // a callback's destructor must run after the mutex is released
   if (callback) {
     queue = std::make_shared<LogQueue>(
         [callback = std::move(callback)](const auto& entry) { callback(entry.level, entry.text); });

@@ -23,26 +23,26 @@ class ClientLog {
   // The lowest level that goes to stderr. nullopt: nothing does.
   explicit ClientLog(std::optional<LogLevel> stderr_level) : stderr_level_(stderr_level) {}
 
-  // On any thread. It replaces the earlier callback; an empty one only removes that.
+  // Callable from any thread. Replaces the previous callback; an empty callback removes it.
   void set_callback(LogLevel level, Callback callback);
 
   // -- on the engine's thread ---------------------------------------------------------------------
   bool has_destination() const { return stderr_level_.has_value() || has_callback_; }
   void write(LogLevel level, std::string_view text);
-  // Gives the destinations a moment for the remaining records. No callback begins after that.
+  // Waits briefly for the queued records to be delivered. No callback starts after that.
   void close();
 
  private:
   const std::optional<LogLevel> stderr_level_;
   std::atomic<bool> has_callback_ = false;  // every event reads it, without the mutex
   std::mutex mutex_;
-  // Under the mutex.
+  // Guarded by mutex_.
   LogLevel callback_level_ = LogLevel::warning;
   std::shared_ptr<LogQueue> callback_queue_;  // null: there is no callback
   bool is_closed_ = false;
 };
 
-// For exit(): gives stderr a moment for the remaining records of all cells.
+// Waits briefly for the queued records of all cells to reach stderr. Called during exit().
 void flush_stderr_log();
 
 }  // namespace holdfast::client

@@ -53,7 +53,7 @@ void LogQueue::start_thread() {
     std::thread([self = shared_from_this()] { self->deliver_until_idle(); }).detach();
     has_thread_ = true;
   } catch (const std::system_error&) {
-    has_thread_ = false;  // the process is at its limit of threads; the next record tries again
+    has_thread_ = false;  // the thread limit was reached; the next record retries
   }
 }
 

@@ -16,7 +16,7 @@
 
 namespace holdfast::client {
 
-// Make it with std::make_shared: its thread shares it, and may outlast the other owners.
+// Create it with std::make_shared: its thread holds a reference, and may outlive the other owners.
 class LogQueue : public std::enable_shared_from_this<LogQueue> {
  public:
   using Clock = std::chrono::steady_clock;
@@ -28,7 +28,7 @@ class LogQueue : public std::enable_shared_from_this<LogQueue> {
   using Handler = std::function<void(const Entry&)>;
 
   static constexpr size_t kMaxEntries = 1000;
-  // A burst of retries must leave room for the loss that may follow it.
+  // Debug records get only half of the queue, so that a burst of retries can't crowd out a warning.
   static constexpr size_t kMaxEntriesForDebug = kMaxEntries / 2;
 
   explicit LogQueue(Handler handler) : handler_(std::move(handler)) {}
@@ -42,11 +42,11 @@ class LogQueue : public std::enable_shared_from_this<LogQueue> {
  private:
   struct Queued {
     Entry entry;
-    size_t dropped_after = 0;                  // records that followed this one, and found no room
-    LogLevel dropped_level = LogLevel::debug;  // the highest of those
+    size_t dropped_after = 0;                  // how many records were dropped right after this one
+    LogLevel dropped_level = LogLevel::debug;  // the highest level among the dropped records
   };
 
-  void start_thread();  // under mutex_
+  void start_thread();  // the caller must hold mutex_
   void deliver_until_idle();
   void deliver(const Entry& entry) const;
 
