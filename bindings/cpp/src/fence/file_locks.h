@@ -1,9 +1,9 @@
-// The descriptors through which this process locks files, kept so that no forked child has them.
+// FileLocks: tracks the descriptors that this process uses for flock(), to close them after a fork.
 //
-// A lock by flock() belongs to all copies of its descriptor. A child with a copy could unlock the
-// file for its parent, and would keep it locked after the parent was killed. So a child closes its
-// copies at the moment of the fork. Callers hold the number of a group and not the descriptors: in
-// the child the group is empty, and its end closes none of the child's own files.
+// A flock() lock is shared by all copies of its descriptor. A child with a copy could unlock the
+// file for its parent, or keep it locked after the parent was killed. So a child closes its copies
+// during the fork. Callers hold a group number instead of descriptors. In the child the group is
+// empty, so closing it can't close one of the child's own files.
 #pragma once
 
 #include <pthread.h>
@@ -25,8 +25,8 @@ class FileLocks {
     return last_group_;
   }
 
-  // Calls `open`, which returns a descriptor, or -1 and sets errno. No fork comes between that call
-  // and the entry in the group.
+  // Calls `open`, which returns a descriptor, or -1 with errno set, and adds the descriptor to the
+  // group. No fork can happen between the two steps.
   template <class Open>
   static int open_in(int group, Open open) {
     int fd = -1, error = 0;
@@ -46,7 +46,7 @@ class FileLocks {
     std::erase_if(groups(), [&](const auto& entry) {
       const auto [fd, its_group] = entry;
       if (its_group != group || (only >= 0 && fd != only)) return false;
-      // A child that was forked a moment ago may not have closed its copy yet.
+      // Unlock explicitly, because a newly forked child may not have closed its copy yet.
       flock(fd, LOCK_UN);
       close(fd);
       return true;
@@ -54,7 +54,7 @@ class FileLocks {
   }
 
  private:
-  // Descriptor -> group. Never destroyed: an admission may end after main() has returned.
+  // Maps descriptors to groups. Never destroyed, since a file may be unlocked after main() returns.
   static std::map<int, int>& groups() {
     static auto* const table = new std::map<int, int>;
     return *table;
