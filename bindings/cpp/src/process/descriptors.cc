@@ -12,11 +12,11 @@
 namespace holdfast::client {
 namespace {
 
-// Two pipes, the epoll set and an eventfd of libuv; our eventfd and timer; one connection. From
-// version 1.45 on libuv has an io_uring as well.
+// libuv needs two pipes, an epoll instance and an eventfd, and from version 1.45 an io_uring. We
+// need an eventfd, a timer and one connection.
 constexpr size_t kLoopDescriptors = UV_VERSION_HEX >= 0x012d00 ? 10 : 9;
 
-// One loop at a time: another thread's placeholders would go while this one counts on them.
+// Serializes loop creation. Otherwise a thread could close placeholders that another relies on.
 std::mutex& room_mutex() {
   static PerProcess<std::mutex> mutex;
   return mutex.get([] { return std::mutex(); });
@@ -32,7 +32,7 @@ RoomForLoop::RoomForLoop() {
   std::unique_lock lock(room_mutex());
   std::vector<int> free;
   while (free.size() < kLoopDescriptors) {
-    // Reading and writing fail on it, as they do on a closed descriptor.
+    // Reads and writes fail on an O_PATH descriptor, just as on a closed one.
     const int fd = open("/", O_PATH | O_CLOEXEC);
     if (fd < 0) {
       const int error = errno;
@@ -53,7 +53,7 @@ RoomForLoop::~RoomForLoop() {
 }
 
 std::vector<int> descriptors_of(uv_loop_t& loop) {
-  // libuv has no function that tells of its pipe and its eventfd.
+  // libuv has no API for its signal pipe and its eventfd, so read the loop's fields.
   std::vector<int> all{uv_backend_fd(&loop), loop.signal_pipefd[0], loop.signal_pipefd[1],
                        loop.async_io_watcher.fd};
   uv_walk(

@@ -1,4 +1,4 @@
-// The descriptors of an event loop: making sure that libuv gets good ones, and listing them.
+// Helpers for an event loop's file descriptors: checking that enough are free, and listing them.
 #pragma once
 
 #include <uv.h>
@@ -7,8 +7,8 @@
 
 namespace holdfast::client {
 
-// libuv aborts the process if its first loop finds no free descriptor, and when it closes one that
-// has the number of a standard stream. Make the loop while this lives, and neither happens.
+// libuv aborts the process if its first loop finds no free descriptor, or if it closes descriptor
+// 0, 1 or 2. Creating the loop while a RoomForLoop exists prevents both.
 class RoomForLoop {
  public:
   RoomForLoop();  // throws std::system_error if too few descriptors are free
@@ -17,11 +17,11 @@ class RoomForLoop {
   RoomForLoop& operator=(const RoomForLoop&) = delete;
 
  private:
-  std::vector<int> placeholders_;  // in place of the standard streams that the program has closed
+  std::vector<int> placeholders_;  // occupy the standard descriptors that the program has closed
 };
 
-// Those of the loop itself, and those that it watches now. A newer libuv's io_uring is not among
-// them: libuv hides its number, and it keeps no socket open.
+// Returns the loop's own descriptors, and those that it currently watches. A newer libuv's io_uring
+// descriptor is omitted: libuv doesn't expose it, and it keeps no socket open.
 std::vector<int> descriptors_of(uv_loop_t& loop);
 
 }  // namespace holdfast::client

@@ -13,13 +13,13 @@
 namespace holdfast::client {
 namespace {
 
-// fork() holds the mutex, so the child finds both lists whole.
+// The fork handlers hold the mutex, so the child sees both containers in a consistent state.
 struct Descriptors {
   std::mutex mutex;
   std::mutex of_openssl;  // see without_fork(); taken first
   std::set<int> of_loops;
-  // KJ closes sockets without telling us, and the program may have the number by now. The inode
-  // shows whether it is still our socket.
+  // KJ closes sockets without telling us, and the program may have reused the descriptor since. The
+  // inode shows whether it is still our socket.
   std::map<int, ino_t> sockets;
 };
 
@@ -28,7 +28,7 @@ Descriptors& descriptors = *new Descriptors;
 
 std::atomic<uint64_t> forks{0};
 
-// 0: it is no socket.
+// Returns 0 if `fd` is not a socket.
 ino_t socket_inode(int fd) {
   struct stat status {};
   return fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
@@ -57,7 +57,7 @@ void drop_inherited() {
 
 const int fork_watch = pthread_atfork(hold_for_fork, let_go_after_fork, drop_inherited);
 
-// A program that has closed its standard output must not print into our connection.
+// Moves `fd` above 2, so that a program that has closed stdout doesn't print into our connection.
 int above_standard_streams(int fd) {
   if (fd < 0 || fd > STDERR_FILENO) return fd;
   const int moved = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
@@ -87,8 +87,8 @@ ClosedInChild::~ClosedInChild() {
   for (const int fd : descriptors_) descriptors.of_loops.erase(fd);
 }
 
-// The linker sends every socket() of this library here (--wrap=socket), also those of the RPC
-// layer. So no fork can come between making a socket and noting it.
+// The linker redirects all socket() calls of this library here (--wrap=socket), including the RPC
+// layer's. The mutex prevents a fork between creating a socket and recording it.
 int system_socket(int family, int type, int protocol) asm("__real_socket");
 int noted_socket(int family, int type, int protocol) asm("__wrap_socket");
 
@@ -99,7 +99,8 @@ int noted_socket(int family, int type, int protocol) {
   return fd;
 }
 
-// In place of glibc's, which drops a library's handlers during exit(), while locks may be held.
+// Replaces glibc's pthread_atfork(), whose handlers are removed during exit(), when the program may
+// still hold locks.
 int add_handlers(void (*)(), void (*)(), void (*)(), void* library) asm("__register_atfork");
 extern "C" int pthread_atfork(void (*before)(), void (*parent)(), void (*child)()) noexcept {
   return add_handlers(before, parent, child, nullptr);

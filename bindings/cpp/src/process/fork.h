@@ -1,4 +1,4 @@
-// What fork() does to the library: the child drops everything that it inherited.
+// Support for fork(): the child abandons all library state that it inherited.
 //
 // The child has only the forking thread. Other threads may have held any mutex, and may have been
 // in the middle of changing any container. So the child neither uses nor destroys the parent's
@@ -17,11 +17,11 @@
 
 namespace holdfast::client {
 
-// How often this process is the child of a fork() since the library was loaded. An object that was
-// made under another count belongs to the parent.
+// A counter that increases in the child at each fork(). An object that was created under a
+// different count belongs to an ancestor process.
 uint64_t fork_count();
 
-// As std::make_shared, but a child process never destroys the object.
+// Like std::make_shared, but a forked child never destroys the object.
 template <class T, class... Args>
 std::shared_ptr<T> make_process_bound(Args&&... args) {
   return {new T(std::forward<Args>(args)...), [forks = fork_count()](T* object) {
@@ -29,8 +29,9 @@ std::shared_ptr<T> make_process_bound(Args&&... args) {
           }};
 }
 
-// A global that each process makes for itself at the first use. It is never destroyed: threads may
-// outlive all static objects. A local static would not do, since a fork may copy its locked guard.
+// A global that each process, including a forked child, creates on first use. It is never
+// destroyed, because threads may outlive static objects. A local static wouldn't work, because a
+// fork may copy its initialization guard while that is locked.
 template <class T>
 class PerProcess {
  public:
@@ -54,11 +55,11 @@ class PerProcess {
   std::atomic<Made*> made_{nullptr};
 };
 
-// A fork waits while this is held. OpenSSL has locks of its own, and a child that inherits one that
-// is taken could never make a connection.
+// Blocks fork() while the returned lock is held. OpenSSL has internal locks, and a child that
+// inherited one in the locked state could never connect.
 std::unique_lock<std::mutex> without_fork();
 
-// While this lives, a child closes these descriptors. The library's sockets need no such object.
+// While this object exists, a forked child closes the descriptors. Our sockets don't need one.
 class ClosedInChild {
  public:
   explicit ClosedInChild(std::vector<int> descriptors);

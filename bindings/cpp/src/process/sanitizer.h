@@ -1,5 +1,5 @@
-// What a program's ThreadSanitizer must be told, since it sees this library's allocations and
-// mutexes, but not its atomics. The compiler includes this first, for shared_ptr's two hooks.
+// Annotations for a program's ThreadSanitizer, which sees this library's allocations and mutexes
+// but not its atomics. The compiler includes this file first, to define shared_ptr's two hooks.
 #pragma once
 
 // NOLINTBEGIN(*-reserved-identifier,*-identifier-naming): null in a program without the sanitizer

@@ -10,8 +10,8 @@
 
 namespace holdfast::client {
 
-// One write if possible, so that lines of several processes don't mix. There is no place to report
-// a failure.
+// Uses a single write if possible, so that lines from several processes don't interleave. Errors
+// are ignored, because there is nowhere to report them.
 inline void write_to_stderr(std::string_view text) {
   while (!text.empty()) {
     const ssize_t written = ::write(STDERR_FILENO, text.data(), text.size());
