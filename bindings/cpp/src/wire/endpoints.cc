@@ -33,7 +33,7 @@ bool remove_scheme(std::string_view& text, std::string_view scheme) {
   return true;
 }
 
-// The ID, if the text begins with "cell ID" or "cell=ID". The console prints "Cell ID".
+// Returns the ID if the text begins with "cell ID" or "cell=ID", as pasted from the web console.
 std::optional<std::string_view> pasted_cell_id(std::string_view text) {
   if (!remove_scheme(text, "cell")) return std::nullopt;
   const size_t begin = text.find_first_not_of(std::string(kSpace) + "=");
@@ -90,7 +90,7 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
     given.cell = base::CellId{std::stoull(id, nullptr, 16)};
     return given;
   }
-  // split_endpoints() has rewritten this form if its ID is valid.
+  // A valid "cell=ID" never gets here, because split_endpoints() rewrites it.
   if (std::string_view rest = text; remove_scheme(rest, "cell=")) return refuse(kCellIdAdvice);
   if (text.find('@') != text.npos) {
     why = "an endpoint must not contain a user or password: clients authenticate with certificates";
@@ -107,7 +107,7 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
     return refuse("write HOST:PORT, http://HOST:PORT, https://HOST:PORT or unix:PATH");
   }
   if (text.ends_with('/')) text.remove_suffix(1);
-  // A proxy may choose the cell by the path, so leaving it out could lead to another cell.
+  // A proxy may route by path, so ignoring the path could lead to another cell.
   if (text.find_first_of("/?#") != text.npos) {
     return refuse("a URL path is not supported: write HOST:PORT, or unix:PATH for a socket");
   }

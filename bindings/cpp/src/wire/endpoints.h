@@ -1,5 +1,5 @@
-// Endpoints as people write them. The packages for Go, Node and Java read the same spellings, and
-// tests/ecosystem/packages/settings_test.py has the table of them.
+// Parsing of the endpoints that users configure. The Go, Node and Java clients accept the same
+// syntax, which tests/ecosystem/packages/settings_test.py lists.
 #pragma once
 
 #include <cstdint>
@@ -22,11 +22,11 @@ struct GivenEndpoint {
 // Whether the text is 16 hex digits, as `lockctl status` prints a cell's ID.
 bool looks_like_cell_id(std::string_view text);
 
-// Splits at commas and white space. But a socket's path may have spaces: it ends at a comma, or
-// before a word with a scheme or a port. "cell ID" and "cell=ID" are returned as cell:ID.
+// Splits at commas and white space. A socket path may contain spaces, so it ends only at a comma,
+// or before a word with a scheme or a port. "cell ID" and "cell=ID" are returned as cell:ID.
 std::vector<std::string> split_endpoints(std::string_view list);
 
-// Reads [http://|https://]HOST[:PORT][/], unix:PATH or cell:ID. nullopt: `why` says what is wrong.
+// Parses [http://|https://]HOST[:PORT][/], unix:PATH or cell:ID. Sets `why` if it returns nullopt.
 std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& why);
 
 }  // namespace holdfast::client

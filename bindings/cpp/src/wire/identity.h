@@ -1,4 +1,4 @@
-// The caller's name as a node tells it, from the wire into what callers see.
+// Converts a node's whoami response from its wire format to the public Identity type.
 #pragma once
 
 #include "bindings/cpp/src/core/messages.h"

@@ -1,4 +1,4 @@
-// How a cell's connections are made.
+// LinkSetup: the TLS and socket settings for a client's connections to a cell.
 #pragma once
 
 #include <memory>
@@ -14,7 +14,7 @@ class Credentials;
 namespace holdfast::client {
 
 struct LinkSetup {
-  std::shared_ptr<rpc::Credentials> credentials;  // null: TCP is plain
+  std::shared_ptr<rpc::Credentials> credentials;  // null: TCP connections don't use TLS
   bool only_sockets = false;                      // all endpoints are unix sockets
   bool never_plain = false;                       // the client was given a CA
 };

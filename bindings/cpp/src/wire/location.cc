@@ -1,5 +1,5 @@
-// Where the cell is, and with which files a client proves its name: from the caller, the
-// environment, client.toml, or this machine's socket.
+// Finds the cell's endpoints and the client's TLS files. The sources, in order of precedence, are
+// the caller's options, the environment, client.toml, and the local node's socket.
 #include <holdfast/holdfast.h>
 #include <strings.h>
 #include <sys/socket.h>
@@ -36,7 +36,7 @@ constexpr const char* kMachineClientFile = "/etc/holdfast/client.toml";
 constexpr const char* kMachineSocket = "/run/holdfast/holdfast.sock";
 constexpr const char* kDefaultEndpoint = "127.0.0.1:7420";
 
-// Behind a CellOptions.
+// The callbacks that a CellOptions stores in `spare.more`.
 struct CellCallbacks {
   std::function<void(const std::string&)> on_warning;
 };
@@ -49,7 +49,7 @@ void warn(const CellOptions& options, const std::string& message) {
   }
 }
 
-// A setuid program doesn't let its caller choose the cell, or the key.
+// Uses secure_getenv(), so that the user of a setuid program can't choose its cell or its key.
 std::string variable(const char* name) {
   const char* value = secure_getenv(name);
   return value != nullptr ? value : "";
@@ -64,7 +64,7 @@ bool variable_is_true(const char* name) {
 
 // -- client.toml ----------------------------------------------------------------------------------
 
-// For a file that gives the cell's ID as a key of its own.
+// The advice for a file that sets the cell's ID as a separate key, instead of in the endpoints.
 std::string cell_key_advice(const std::string& value) {
   return fmt::format(
       R"(the cell's ID belongs in the endpoints: write endpoints = ["HOST:PORT", "cell:{}"])",
@@ -115,7 +115,7 @@ void read_key(Location& to, const std::string& key, const toml::node& value,
                    : key == "key"  ? &to.tls.key
                                    : nullptr;
   if (file == nullptr) {
-    // A mistyped `endpoints` must not send every machine to its own local cell.
+    // Ignoring an unknown key, such as a mistyped `endpoints`, could select the wrong cell.
     const auto near =
         base::nearest(key, {"endpoints", "cacert", "cert", "key", "key-may-be-readable"});
     throw client::bad_setup(fmt::format(
@@ -137,8 +137,8 @@ void read_key(Location& to, const std::string& key, const toml::node& value,
   *file = (std::filesystem::path(to.source).parent_path() / name).string();
 }
 
-// Only "no such file" counts as missing. A file that can't be seen may name another cell than the
-// next place does, and that cell would grant a lock that is held.
+// Only a nonexistent file counts as missing. An inaccessible one is an error, because the next
+// source may name a different cell, which would grant a lock that is already held.
 bool is_missing(const std::string& path) {
   const auto refuse = [&path](const std::string& why) {
     return client::bad_setup(
@@ -157,7 +157,7 @@ bool is_missing(const std::string& path) {
   return true;
 }
 
-// A file that isn't there says nothing.
+// A missing file yields a Location with no settings.
 Location read_client_file(const std::string& path) {
   Location read{.source = path};
   if (is_missing(path)) return read;
@@ -206,14 +206,14 @@ bool somebody_listens(const std::string& path) {
                 fmt::format("can't check whether a node listens on the socket {}: {}", path,
                             std::strerror(errno)));
   }
-  // EAGAIN: a daemon is there and busy. The next place may be another cell's.
+  // EAGAIN means a busy daemon. Don't skip it, because the next candidate may be in another cell.
   const bool listens =
       connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0 || errno == EAGAIN;
   close(fd);
   return listens;
 }
 
-// Where a daemon without arguments puts its socket. Empty: nobody listens there.
+// Returns the first default socket path on which a daemon is listening, or an empty string.
 std::string living_socket() {
   std::vector<std::string> paths;
   if (geteuid() != 0) {
@@ -233,7 +233,7 @@ std::string living_socket() {
   return {};
 }
 
-// An earlier place wins, file by file.
+// Fills the missing endpoints and each missing TLS file from a source of lower precedence.
 void complete(Location& found, const Location& place) {
   if (found.tls.cacert.empty()) found.tls.cacert = place.tls.cacert;
   if (found.tls.cert.empty()) found.tls.cert = place.tls.cert;
@@ -244,7 +244,7 @@ void complete(Location& found, const Location& place) {
   found.source = place.source;
 }
 
-// The CA alone decides whether the client uses TLS. So a scheme must agree with it.
+// Parses an endpoint. The client uses TLS exactly if it has a CA, so a URL scheme must match that.
 client::GivenEndpoint checked_endpoint(const std::string& endpoint, bool has_ca) {
   using Scheme = client::GivenEndpoint::Scheme;
   std::string why;
@@ -295,8 +295,9 @@ rpc::Endpoints parse_endpoints(const Location& found, const CellOptions& options
   return parsed;
 }
 
-// A3: a client is its unix user on a socket, and its certificate's name on TCP. Leases belong to
-// one name, so a change of leader must not change the way. With a certificate the client uses TCP.
+// A3: a client's identity is its unix user on a socket, but its certificate's name on TCP. A lease
+// belongs to one identity, so a failover must not switch between them. A client with a certificate
+// and a TCP endpoint therefore drops its socket endpoints.
 void keep_one_name(std::vector<std::string>& addresses, const TlsOptions& tls) {
   const auto is_socket = [](const std::string& each) { return each.starts_with("unix:"); };
   if (tls.cert.empty() || std::ranges::all_of(addresses, is_socket)) return;
@@ -337,7 +338,7 @@ Location locate(const CellOptions& options) {
            {client::split_endpoints(listed),
             {variable("HOLDFAST_CACERT"), variable("HOLDFAST_CERT"), variable("HOLDFAST_KEY")},
             "HOLDFAST_ENDPOINTS"});
-  // A file's credentials are for the file's cell, never for endpoints that were named before it.
+  // Read the files only while no endpoints are known: a file's credentials are for its own cell.
   const bool is_named = !found.endpoints.empty();
   for (const std::string& path : client_files()) {
     if (found.endpoints.empty()) complete(found, read_client_file(path));
@@ -355,7 +356,7 @@ Location locate(const CellOptions& options) {
     parsed.addresses = {path.empty() ? kDefaultEndpoint : "unix:" + path};
     found.source = path.empty() ? "the default" : "this machine's socket";
   }
-  // Programs pass the public list on to other clients, so it includes the ID.
+  // Programs pass this list on to other clients, so it must include the pinned cell ID.
   found.endpoints = parsed.addresses;
   if (parsed.cell) found.endpoints.push_back(cell_item(*parsed.cell));
   found.spare.more = std::make_shared<rpc::Endpoints>(std::move(parsed));

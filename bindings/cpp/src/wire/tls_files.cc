@@ -13,12 +13,12 @@
 namespace holdfast::client {
 namespace {
 
-// The files are read again later, when the program may be in another directory.
+// The files are reloaded later, when the program may have changed its working directory.
 std::string absolute_name(const FileName& name) {
   if (name.empty()) return {};
   std::error_code error;
   const std::filesystem::path path = std::filesystem::absolute(name.string(), error);
-  // An empty name would mean "no certificate", and the client would be `*`.
+  // Don't return an empty name: it means "no certificate", so the client would be unauthenticated.
   if (error) {
     throw bad_setup("can't resolve the relative paths of the TLS files: " + error.message());
   }
@@ -51,7 +51,7 @@ std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options,
   const auto guard = without_fork();
   Loaded& loaded = per_process.get([] { return Loaded(); });
   std::erase_if(loaded, [](const auto& each) { return each.second.expired(); });
-  // Files that are in use may have been spoilt since: a new connection says so.
+  // Reload files that have changed or become invalid, so that a new Cell reports any error.
   if (auto known = loaded[files].lock(); known && known->is_as_loaded()) return known;
   try {
     auto fresh = std::make_shared<rpc::Credentials>(files);
@@ -68,7 +68,7 @@ LinkSetup link_setup(const Location& location) {
   setup.only_sockets = std::ranges::all_of(
       endpoints.addresses, [](const std::string& each) { return each.starts_with("unix:"); });
   setup.never_plain = !location.tls.cacert.empty();
-  // The socket is the way back in: a spoilt certificate must not bar it.
+  // Sockets need no TLS files, so don't load them: a bad certificate must not block local access.
   if (!setup.only_sockets) {
     setup.credentials = load_credentials(location.tls, location.key_may_be_readable);
   }

@@ -1,4 +1,4 @@
-// A client's TLS files, loaded once for all cells of a process that name the same ones.
+// Loads a client's TLS files. Cell objects of one process that use the same files share them.
 #pragma once
 
 #include <holdfast/holdfast.h>
@@ -10,10 +10,10 @@
 
 namespace holdfast::client {
 
-// A file that says where the cell is, or who the client is, can't be used.
+// The error for an unusable client configuration, such as an invalid client.toml or TLS file.
 Error bad_setup(const std::string& why);
 
-// Null without a CA. Throws Error. Use it only under without_fork() (fork.h).
+// Returns null if no CA is set. Throws Error. Use the result only under without_fork() (fork.h).
 std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options,
                                                    bool key_may_be_readable = false);
 

@@ -1,5 +1,5 @@
-// Transport: making connections. A node that can't be dialled is reached through one that is
-// connected already, which passes the calls on (Cell.leader). The core chooses that relay.
+// Transport: establishing connections. A node that can't be dialled is reached through a connected
+// node, which relays the calls (Cell.leader). The core chooses that relay.
 #include <algorithm>
 #include <chrono>
 #include <memory>
@@ -14,10 +14,10 @@
 namespace holdfast::client {
 namespace {
 
-// A firewall may drop packets without a word: another way is tried after this long.
+// A firewall may drop packets silently, so a relay is tried if a dial isn't accepted in this time.
 constexpr auto kTryOtherWayAfter = 250 * kj::MILLISECONDS;
 constexpr auto kLookAtTlsFilesEvery = 500 * kj::MILLISECONDS;
-// How long a node gets to take renewed files, and the pause after it has refused them.
+// The timeout for testing renewed TLS files on a node, and the delay after a failed test.
 constexpr auto kTryRenewedFilesFor = 5 * kj::SECONDS;
 
 bool has_expired(const rpc::TlsContext& files) {
@@ -30,7 +30,8 @@ kj::Exception link_ended(const std::string& why) {
   return {kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(why.c_str())};
 }
 
-// Asks first in a later event, when the core's other connections have been begun too.
+// Waits while `holds` returns true, up to `at_most`. The first check is deferred, so that the
+// core's other connections have been started by then.
 kj::Promise<void> while_true(kj::Timer& timer, std::function<bool()> holds, kj::Duration at_most) {
   constexpr auto kStep = 2 * kj::MILLISECONDS;
   return kj::evalLater([&timer, holds = std::move(holds), at_most, kStep]() -> kj::Promise<void> {
@@ -55,7 +56,7 @@ void Transport::connect(const Effects::Connect& wanted) {
   auto broken = kj::newPromiseAndFulfiller<void>();
   link.broken = kj::mv(broken.fulfiller);
   link.is_local = wanted.address.starts_with("unix:");
-  // The node of a socket tells whether this client may dial others itself, so it is heard first.
+  // Wait for the local node's response first: it decides whether this client may dial other nodes.
   const auto awaits_socket = [this, &link] {
     return !link.is_local && std::ranges::any_of(links_, [](const auto& each) {
       return each.second.is_local && !each.second.is_heard;
@@ -90,7 +91,7 @@ void Transport::relay(const Effects::Relay& chosen) {
   Link& link = found->second;
   const bool is_further =
       std::exchange(link.race->relays, Race::Relays::kAsked) == Race::Relays::kAsked;
-  if (is_further && link.is_reached) return;  // only the handshake is slow
+  if (is_further && link.is_reached) return;  // already connected; only the handshake is slow
   enter_race(link, pass_through(chosen.via, link.race->address), /*is_direct=*/false);
 }
 
@@ -103,11 +104,12 @@ void Transport::close(ConnectionId id) {
   links_.erase(id);
 }
 
-// A3: only the local node can vouch for the name of a unix socket's user. Without certificates it
-// can't, and the client may as well go to the leader itself.
+// A3: whether all calls must go through the local node, which alone can authenticate a unix
+// socket's user. Without TLS it can't vouch for the user, so the client may dial the leader itself.
 bool Transport::stays_on_socket() const {
   if (!setup_.only_sockets) {
-    // The client has no certificate (locate()), so on TCP it would be `*`. Rules need `required`.
+    // The client has no certificate (see locate()), so on TCP it would be unauthenticated. That
+    // matters only with access rules, which need the TLS mode `required`.
     return std::ranges::any_of(links_, [](const auto& each) {
       return each.second.is_local && each.second.tls == rpc::TlsMode::kRequired;
     });
@@ -138,8 +140,8 @@ kj::Promise<Transport::Way> Transport::find_way(Link& link, const Effects::Conne
   return kj::mv(won.promise);
 }
 
-// If all ways fail, the reason is that of the direct one, unless only a relay has reached the node
-// and was refused.
+// Adds a direct or relayed attempt to the race. If all attempts fail, the direct one's error is
+// reported, unless only a relayed attempt got a rejection from the node.
 void Transport::enter_race(Link& link, kj::Promise<Way> way, bool is_direct) {
   Race& race = *link.race;
   auto win = [&race](Way&& found) { race.winner->fulfill(kj::mv(found)); };
@@ -149,7 +151,7 @@ void Transport::enter_race(Link& link, kj::Promise<Way> way, bool is_direct) {
     if (!race.why || (is_refusal == has_refusal ? is_direct : is_refusal)) {
       race.why.emplace(kj::mv(error));
     }
-    // A node that hangs up in a handshake has too many of them: a second way would add to that.
+    // A node that drops a handshake is overloaded with handshakes, and a relay would add to that.
     if (!link.is_reached || is_refusal) need_relay(link);
     if (--race.running == 0 && race.relays != Race::Relays::kAwaited) {
       race.winner->reject(kj::cp(*race.why));
@@ -165,7 +167,7 @@ void Transport::need_relay(Link& link) {
   add_event(NeedsRelay{link.id, stays_on_socket()});
 }
 
-// A7: it shows the certificate of the other link, since the files may bear another name by now.
+// A7: reuses the other link's certificate, because the files may now contain a different identity.
 kj::Promise<Transport::Way> Transport::dial_beside(Link& link, ConnectionId beside,
                                                    bool through_others) {
   auto other = links_.find(beside);
@@ -209,16 +211,15 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Transport::secure(kj::Own<rpc::Buffere
   return shaken.then([stream = kj::mv(stream)]() mutable { return kj::mv(stream); });
 }
 
-// A connection keeps the certificate of its handshake, so the link ends when the files have
-// changed. The core then dials again and repeats its calls, which loses no lease and no wait. A
-// second connection tries the new files first: files that the node refuses must not end a link that
-// works.
+// Fails, which closes the link, when the TLS files have changed, because a connection keeps the
+// certificate of its handshake. The core then reconnects and retries, losing no lease or wait. A
+// second connection tests the new files first, so that rejected files don't close a working link.
 kj::Promise<void> Transport::until_files_are_renewed(const Link& link, kj::Duration pause) {
   return port_.timer().afterDelay(pause).then([this, &link]() -> kj::Promise<void> {
     auto guard = without_fork();
     const rpc::TlsContext files = setup_.credentials->look();
     guard.unlock();
-    // A7: leases belong to their name. So another name waits until the old one is of no more use.
+    // A7: leases belong to an identity, so keep the old identity until its certificate expires.
     const bool keeps_name = files.name != link.files.name && !has_expired(link.files);
     if (files.openssl == link.files.openssl || keeps_name) {
       return until_files_are_renewed(link, kLookAtTlsFilesEvery);
@@ -269,7 +270,7 @@ kj::Promise<Transport::Way> Transport::pass_through(ConnectionId carrier,
   });
 }
 
-// These two last as long as the link.
+// ride() sets up a relayed link, and serve() a direct one. Their promises last as long as the link.
 kj::Promise<void> Transport::ride(ConnectionId id, Link& link, Way way) {
   link.carrier = way.carrier;
   link.is_relayed = true;
@@ -288,7 +289,7 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
   request.setTells(!link.is_relayed);
   link.client->set_on_told([this, id](capnp::MessageReader& message) { on_told(id, message); });
   auto entered = request.send();
-  link.cell = entered.getCell();  // calls on it are sent along with enter()
+  link.cell = entered.getCell();  // calls on it are pipelined with enter()
   if (link.is_relayed) link.cell = link.cell.leaderRequest().send().getCell();
   add_event(Connected{id});
   auto refused = entered.then([this, &link](auto&& results) -> kj::Promise<void> {
@@ -299,7 +300,7 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
     link.tells = results.getTells();
     link.tells_renewals = link.tells && results.getTellsRenewals();
     link.tls = rpc::read_tls_mode(results.getTls());
-    // Also while the local node restarts: under another name the leases would be lost.
+    // Remember this while the local node restarts: a change of identity would lose the leases.
     if (link.is_local) {
       must_stay_on_socket_ = setup_.never_plain || link.tls == rpc::TlsMode::kRequired;
     }

@@ -1,8 +1,8 @@
 // TriedAddresses: the IP addresses that each endpoint has led to during a series of timeouts.
 //
 // A frozen node's host still accepts connections, so it would win every dial of a host name that
-// lists it first. Any other failure ends the series. Otherwise one timeout could leave the client
-// for good at an address that rejects it, or that belongs to another cell.
+// lists it first. Any failure other than a timeout clears the list. Otherwise one timeout could
+// leave the client stuck at an address that rejects it, or that belongs to another cell.
 #pragma once
 
 #include <cstddef>
