@@ -1,1 +1,1 @@
-"""The classes of holdfast.aio: facades over the objects of the other three folders."""
+"""The classes of holdfast.aio: wrappers for the objects of _locks, _recipes and _runtime."""

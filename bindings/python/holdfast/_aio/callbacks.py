@@ -1,4 +1,4 @@
-"""A session's callbacks run in an event loop, also after the loop that opened it has ended."""
+"""Runs a session's callbacks in an event loop, even if the loop that opened it has stopped."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from typing import Any
 
 from holdfast._runtime.steps import P
 
-# The loop doesn't keep its tasks alive.
+# Strong references to the callbacks' tasks, because a loop keeps only weak ones.
 _tasks: set[asyncio.Future[Any]] = set()
-# Calls that no loop has made yet, each with the loop that was asked to make it.
+# Callbacks that have not run yet, each with the loop on which it was scheduled.
 _untold: dict[Callable[[], None], asyncio.AbstractEventLoop] = {}
 os.register_at_fork(after_in_child=_untold.clear)
 
 
 def in_loop(callback: Callable[P, object] | None, *, keep: bool) -> Callable[P, None] | None:
-    """For the cell's thread of events: has the running loop, or a later one, make the call.
+    """Wraps a callback so that the cell's event thread schedules it in this loop, or a later one.
 
-    `keep`: if no loop runs then, the call waits for the next loop that uses the library.
+    With `keep`, a call that finds no running loop waits for the next loop that uses the library.
     """
     if callback is None:
         return None
@@ -51,7 +51,7 @@ def in_loop(callback: Callable[P, object] | None, *, keep: bool) -> Callable[P, 
 
 
 def tell_untold() -> None:
-    """The running loop makes its own calls, and those of loops that don't run any more."""
+    """Schedules the pending callbacks of the running loop, and of loops that have stopped."""
     for call, chosen in _untold.copy().items():
         loop = asyncio.get_running_loop()
         if (chosen is loop or not chosen.is_running()) and _untold.pop(call, None) is not None:
@@ -59,7 +59,7 @@ def tell_untold() -> None:
 
 
 def _loop_of(thread: int) -> asyncio.AbstractEventLoop | None:
-    """The loop that runs in that thread. asyncio tells that only to the thread itself."""
+    """Finds a thread's running loop in its stack, since asyncio reveals it only to that thread."""
     frame: FrameType | None = sys._current_frames().get(thread)
     while frame is not None:
         if frame.f_code is asyncio.BaseEventLoop.run_forever.__code__:

@@ -21,7 +21,7 @@ from holdfast._runtime.events import Loss
 if TYPE_CHECKING:
     from types import TracebackType
 
-# A reentrant lock gives the same grant again.
+# Caches the wrappers, because a reentrant lock must return the same Grant object again.
 _facades: weakref.WeakValueDictionary[int, Grant] = weakref.WeakValueDictionary()
 
 
@@ -30,7 +30,7 @@ def facade_of(grant: holdfast.Grant) -> Grant:
 
 
 class Grant(Facade[holdfast.Grant]):
-    """One hold, as holdfast.Grant."""
+    """One hold of a lock. See holdfast.Grant."""
 
     @property
     def lock(self) -> str:
@@ -38,7 +38,7 @@ class Grant(Facade[holdfast.Grant]):
 
     @property
     def token(self) -> int:
-        """Unavailable: an upgrade was cancelled, and the cell hasn't said yet if it was made."""
+        """The fencing token. Raises Unavailable while a cancelled upgrade's outcome is unknown."""
         return self._known().token
 
     @property
@@ -63,7 +63,7 @@ class Grant(Facade[holdfast.Grant]):
 
     @property
     def lost(self) -> Loss:
-        """As holdfast.Grant.lost. `await` gives the reason, and asyncio.wait() takes it."""
+        """Like holdfast.Grant.lost. `await` returns the reason, and asyncio.wait() accepts it."""
         return self._inner._loss()
 
     def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
@@ -73,7 +73,7 @@ class Grant(Facade[holdfast.Grant]):
     release = awaited(holdfast.Grant.release)
 
     def hand_over(self) -> Grant:
-        """Says that another task will release this grant, and returns it."""
+        """Declares that another task will release this grant, and returns the grant."""
         self._inner.hand_over()
         return self
 
@@ -100,7 +100,7 @@ class Grant(Facade[holdfast.Grant]):
         await drive(Leaving(self._inner).steps(exc))
 
     def _known(self) -> holdfast.Grant:
-        """A property must not stop the loop to wait for the cell."""
+        """Returns the inner grant. It raises instead of waiting, which would block the loop."""
         if self._inner._unknown_outcome() is not None:
             raise Unavailable(f"the token and mode of {self.lock!r} are not known yet: a "
                               "conversion was cancelled, and the cell hasn't reported whether the "
@@ -109,7 +109,7 @@ class Grant(Facade[holdfast.Grant]):
 
 
 class Lock(Facade[holdfast.Lock]):
-    """Made by Cell.lock() or Session.lock(), as holdfast.Lock. Tasks may share it."""
+    """Created by Cell.lock() or Session.lock(). See holdfast.Lock. Tasks may share it."""
 
     @property
     def name(self) -> str:
@@ -125,7 +125,7 @@ class Lock(Facade[holdfast.Lock]):
     @noting_asker
     async def acquire(self, blocking: bool = True,
                       timeout: Duration | None = None) -> Grant | Literal[False]:
-        """False: surely not acquired, now or later. The same holds after a cancellation."""
+        """Returns a grant, or False. After False or a cancellation, no late grant is kept."""
         grant = await drive(self._inner._acquire(blocking, timeout, awaiting_agent()))
         return False if grant is None else facade_of(grant)
 
@@ -134,7 +134,7 @@ class Lock(Facade[holdfast.Lock]):
         return await self.acquire(blocking=False)
 
     def cancel(self) -> Done:
-        """Ends the waits of other tasks: they raise holdfast.Cancelled."""
+        """Cancels other tasks' waits on this lock object. They raise holdfast.Cancelled."""
         self._inner.cancel()
         return Done()
 
@@ -179,7 +179,7 @@ class Lock(Facade[holdfast.Lock]):
 
 
 class Election(Facade[holdfast.Election]):
-    """Made by Session.election(), as holdfast.Election."""
+    """Created by Session.election(). See holdfast.Election."""
 
     @property
     def name(self) -> str:
@@ -191,12 +191,12 @@ class Election(Facade[holdfast.Election]):
 
     async def campaign(self, value: bytes = b"",
                        timeout: Duration | None = None) -> Grant | Literal[False]:
-        """Waits to be the leader. False: surely not elected, now or later."""
+        """Waits to become the leader. After a result of False, this call can't still be elected."""
         grant = await drive(self._inner._campaign(value, timeout, awaiting_agent()))
         return False if grant is None else facade_of(grant)
 
     def cancel(self) -> Done:
-        """Ends the campaigns of other tasks: they raise holdfast.Cancelled."""
+        """Cancels other tasks' campaigns. They raise holdfast.Cancelled."""
         self._inner.cancel()
         return Done()
 
@@ -205,7 +205,7 @@ class Election(Facade[holdfast.Election]):
     leader = awaited(holdfast.Election.leader)
 
     def observe(self) -> Observer:
-        """The leaders from now on, the present one first."""
+        """Yields the current leader, and then each change of leader."""
         cell = self._inner._session._cell
         return Observer(self._inner._begin_observing(),
                         lambda native: holdfast.Observer(cell, native))

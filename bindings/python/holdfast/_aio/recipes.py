@@ -1,4 +1,4 @@
-"""Recipes of holdfast.aio. They take the steps of the blocking ones, and promise the same."""
+"""The recipes of holdfast.aio. They share the logic and the guarantees of the blocking ones."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ Inner = TypeVar("Inner", bound=base.Recipe)
 class _Recipe(Facade[Inner]):
     @property
     def name(self) -> str:
-        """As it was given to the session."""
+        """The name with which the recipe was created."""
         return self._inner.name
 
 
 class Barrier(_Recipe[holdfast.Barrier]):
-    """Made by Session.barrier(), as holdfast.Barrier."""
+    """Created by Session.barrier(). See holdfast.Barrier."""
 
     create = awaited(holdfast.Barrier.create)
     remove = awaited(holdfast.Barrier.remove)
@@ -28,14 +28,14 @@ class Barrier(_Recipe[holdfast.Barrier]):
 
 
 class DoubleBarrier(_Recipe[holdfast.DoubleBarrier]):
-    """Made by Session.double_barrier(), as holdfast.DoubleBarrier."""
+    """Created by Session.double_barrier(). See holdfast.DoubleBarrier."""
 
     enter = awaited(holdfast.DoubleBarrier.enter)
     leave = awaited(holdfast.DoubleBarrier.leave)
 
 
 class Latch(_Recipe[holdfast.Latch]):
-    """Made by Session.latch(), as holdfast.Latch."""
+    """Created by Session.latch(). See holdfast.Latch."""
 
     count_down = awaited(holdfast.Latch.count_down)
     remaining = awaited(holdfast.Latch.remaining)
@@ -43,7 +43,7 @@ class Latch(_Recipe[holdfast.Latch]):
 
 
 class Party(_Recipe[holdfast.Party]):
-    """Made by Session.party(), as holdfast.Party. It works in `async with`."""
+    """Created by Session.party(). See holdfast.Party. It supports `async with`."""
 
     join = awaited(holdfast.Party.join)
     leave = awaited(holdfast.Party.leave)
@@ -60,7 +60,7 @@ class Party(_Recipe[holdfast.Party]):
 
 
 class Counter(_Recipe[holdfast.Counter]):
-    """Made by Session.counter(), as holdfast.Counter."""
+    """Created by Session.counter(). See holdfast.Counter."""
 
     get = awaited(holdfast.Counter.get)
     add = awaited(holdfast.Counter.add)
@@ -68,23 +68,23 @@ class Counter(_Recipe[holdfast.Counter]):
 
 
 class Queue(_Recipe[holdfast.Queue]):
-    """Made by Session.queue(), as holdfast.Queue."""
+    """Created by Session.queue(). See holdfast.Queue."""
 
     put = awaited(holdfast.Queue.put)
     get = awaited(holdfast.Queue.get)
     size = awaited(holdfast.Queue.size)
 
     def take(self, timeout: Duration | None = None) -> Take:
-        """For `async with`."""
+        """Like holdfast.Queue.take(), but for `async with`."""
         return Take(self._inner.take(timeout))
 
 
 class Take(Facade[queue.Take]):
-    """Lends the first entry of a queue to the body of `async with`."""
+    """Claims the first entry of a queue for the duration of an `async with` block."""
 
     @property
     def attempts(self) -> int:
-        """How often the entry has been taken, this time included. 0: there is no entry."""
+        """How often the entry has been taken, including this time, or 0 if there is no entry."""
         return self._inner.attempts
 
     async def __aenter__(self) -> bytes | None:

@@ -1,4 +1,4 @@
-"""Taking the steps of a call in an asyncio task. holdfast._runtime.steps says what steps are."""
+"""Runs the steps of a call (see holdfast._runtime.steps) in an asyncio task."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from holdfast._runtime.steps import P, Steps, T, Wait
 
 Inner = TypeVar("Inner")
 
-# By the loop's id. The loop keeps its Waiters until it is closed: to listen anew for each wait
-# would cost more than the wait.
+# Keyed by the loop's id(). A loop keeps its Waiters until it is closed, because registering a
+# reader for each wait would cost more than the wait.
 _waiters: weakref.WeakValueDictionary[int, Waiters] = weakref.WeakValueDictionary()
 os.register_at_fork(after_in_child=_waiters.clear)
 
 
 async def drive(steps: Steps[T]) -> T:
-    """A cancellation is thrown into the steps. They may wait for their cleanup first."""
+    """Runs the steps. A cancellation is thrown into them, and they may clean up before raising."""
     tell_untold()
     raised: BaseException | None = None
     while True:
@@ -64,7 +64,7 @@ async def _until(wait: Wait) -> None:
 
 def _new_waiters(loop: asyncio.AbstractEventLoop) -> Waiters:
     def listen(fd: int, callback: Callable[[], None]) -> Callable[[], object]:
-        # In an empty context, or the loop would keep the first waiter's variables alive.
+        # Use an empty context, or the loop would keep the first waiter's context variables alive.
         contextvars.Context().run(loop.add_reader, fd, callback)
         return functools.partial(loop.remove_reader, fd)
 
@@ -74,7 +74,7 @@ def _new_waiters(loop: asyncio.AbstractEventLoop) -> Waiters:
 
 def awaited(method: Callable[Concatenate[Any, P], T]
             ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
-    """For a Facade: the coroutine that does what this @blocking method of the inner object does."""
+    """Turns a @blocking method of the inner object into a coroutine method for its Facade."""
     steps: Callable[..., Steps[T]] = inspect.unwrap(method)
 
     @functools.wraps(method)
@@ -85,7 +85,7 @@ def awaited(method: Callable[Concatenate[Any, P], T]
 
 
 class Facade(Generic[Inner]):
-    """An object of holdfast.aio. Its state is in an object of the blocking package."""
+    """The base of the holdfast.aio classes, which wrap an object of the blocking API."""
 
     def __init__(self, inner: Inner) -> None:
         self._inner = inner
@@ -95,7 +95,7 @@ class Facade(Generic[Inner]):
                         "async with")
 
     def __exit__(self, *raised: object) -> None:
-        """Python asks for it before it calls __enter__."""
+        """Never called, but `with` checks that it exists before it calls __enter__."""
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(f"a holdfast.aio.{type(self).__name__} can't be pickled or copied, because "
@@ -107,7 +107,7 @@ class Facade(Generic[Inner]):
 
 
 class Done:
-    """The result of a call that needs no waiting. It may be awaited like all other calls."""
+    """The result of a call that doesn't wait. Awaiting it is optional."""
 
     def __await__(self) -> Generator[Any, None, None]:
         yield from ()

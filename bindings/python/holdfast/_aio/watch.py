@@ -22,7 +22,7 @@ Self = TypeVar("Self", bound="_Stream[Any]")
 
 
 class _Stream(Facade[Source | None]):
-    """It has no inner object until the cell has answered the first question."""
+    """The base of Watch and Observer. It has no inner object until the cell's first response."""
 
     def __init__(self, beginning: Pending[Any], make: Callable[[Any], Source]) -> None:
         super().__init__(None)
@@ -30,7 +30,7 @@ class _Stream(Facade[Source | None]):
         self._make: Callable[[Any], Source] = make
 
     def close(self) -> Done:
-        """Ends it; a task that waits gets nothing more. Twice is fine."""
+        """Closes the stream, which also ends a waiting task's iteration. It is idempotent."""
         self._beginning.drop()
         if self._inner is not None:
             self._inner.close()
@@ -54,7 +54,7 @@ class _Stream(Facade[Source | None]):
         return object.__repr__(self)
 
     def _begun(self) -> Steps[Source | None]:
-        """None: it was closed before it began."""
+        """Waits for the stream to start. Returns None if it was closed before that."""
         with failures_about():
             yield Wait(self._beginning)
             if self._inner is None and (native := self._beginning.result()) is not None:
@@ -63,21 +63,21 @@ class _Stream(Facade[Source | None]):
 
 
 class Watch(_Stream[holdfast.Watch]):
-    """Made by Cell.watch(). An async iterator over events, each once and in order.
+    """Created by Cell.watch(). An async iterator that yields each event once, in order.
 
-    `await` it, or enter it with `async with`, before you cause the events that it shall tell: only
-    then has it surely begun.
+    `await` it, or enter it with `async with`, before you cause the events that it should report.
+    Only then is it guaranteed to have started.
     """
 
     @property
     def revision(self) -> int:
-        """Everything through this revision has been told: go on after it with another watch."""
+        """All events through this revision have been delivered. A new watch can resume after it."""
         if self._inner is None:
             raise InvalidArgument("this watch has not started yet: await it first")
         return self._inner.revision
 
     async def next(self, timeout: Duration | None = None) -> Event | None:
-        """The next event; None: none came in time, or the watch is closed."""
+        """Returns the next event, or None on timeout or if the watch is closed."""
         inner = await drive(self._begun())
         return None if inner is None else await drive(steps_of(holdfast.Watch.next)(inner, timeout))
 
@@ -89,7 +89,7 @@ class Watch(_Stream[holdfast.Watch]):
 
 
 class Observer(_Stream[holdfast.Observer]):
-    """Made by Election.observe(). An async iterator over leaders; None is a vacancy."""
+    """Created by Election.observe(). An async iterator over leaders; None means no leader."""
 
     async def __anext__(self) -> Leader | None:
         inner = await drive(self._begun())
