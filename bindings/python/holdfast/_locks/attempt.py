@@ -1,4 +1,4 @@
-"""Attempt: one acquire or conversion. An exception at any moment of it leaves nothing behind."""
+"""Attempt: one acquire or conversion, which is undone if an exception interrupts it anywhere."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from holdfast._runtime.agent import Agent
 from holdfast._runtime.errors import Deadlock, failures_about
 from holdfast._runtime.steps import Steps, T, Wait, cleanup
 
-# After a refusal that named a grant which the caller has passed on.
+# Retries after a Deadlock error whose cycle ends at a grant that the caller has handed off.
 _MAX_RETRIES = 2
 
 
@@ -32,13 +32,13 @@ class Attempt(Generic[G]):
         self.asker = None if asker is None or asker.owner == agent.owner else asker
         self.for_body = for_body
         self.asked_in = None if self.asker is None else asked_in
-        self.turn = object()  # names this acquire in its grants; a reentrant one has several
+        self.turn = object()  # identifies this acquire; a reentrant grant counts several
         self.request = _holdfast.new_request()
-        self.grants: list[G] = []  # each is here before it has the turn
+        self.grants: list[G] = []  # a grant is added here before it records the turn
         self.is_undone = False
 
     def or_nothing(self, steps: Steps[T]) -> Steps[T]:
-        """The steps, undone if they raise. These must be the outermost steps of the call."""
+        """Runs the steps, and undoes the attempt if they raise. Must wrap the whole call."""
         try:
             return (yield from steps)
         except BaseException as raised:
@@ -50,7 +50,7 @@ class Attempt(Generic[G]):
     def ask(self, start: Callable[[_holdfast.Request], None],
             waits: set[_holdfast.Request] | None = None, lock: str | None = None,
             token: int | None = None) -> Steps[Any]:
-        """The cell's answer to what `start` begins. The request is in `waits` meanwhile."""
+        """Calls `start` and returns the cell's response. Meanwhile the request is in `waits`."""
         waits = set() if waits is None else waits
         settle_doubts(self.agent)
         retries = _MAX_RETRIES

@@ -1,7 +1,7 @@
-"""Grant: one hold. Leaving: the end of a `with` body that has one.
+"""Grant represents one hold of a lock. Leaving releases it at the end of a `with` block.
 
-No mutex guards the state of a grant, because a signal's handler may release it. Each change is one
-operation on a dict, and may be repeated after an interruption.
+No mutex guards a grant's state, because a signal handler may release the grant. Each change is a
+single dict operation, and can safely be repeated after an interruption.
 """
 
 from __future__ import annotations
@@ -36,14 +36,14 @@ if TYPE_CHECKING:
 
 
 class Grant(Claim):
-    """One hold. Always true. Lasts until it is released or lost, or its session ends."""
+    """One hold of a lock, until it is released or lost, or its session ends. Always truthy."""
 
     def __init__(self, attempt: Attempt[Grant], native: _holdfast.Grant, lock: str,
                  through: Claims[Grant] | None = None) -> None:
         super().__init__(native, lock, attempt.agent, attempt.asker, through)
         self._holdings = attempt.holdings
         self._released: _holdfast.Pending[None] = _holdfast.new_pending()
-        self._conversion: Attempt[Grant] | None = None  # the newest
+        self._conversion: Attempt[Grant] | None = None  # the most recent conversion
         self._losses: dict[None, Loss] = {}  # at most one
         attempt.grants.append(self)
         origin = Origin(attempt.for_body, attempt.asked_in)
@@ -60,9 +60,9 @@ class Grant(Claim):
 
     @property
     def token(self) -> int:
-        """The fencing token: greater than that of any conflicting grant before.
+        """The fencing token, which is greater than that of any earlier conflicting grant.
 
-        After an interrupted upgrade it waits until the cell has said whether the upgrade was made.
+        After an interrupted upgrade, this waits until the cell reports the outcome.
         """
         self._know_outcome()
         return self._native.token
@@ -74,7 +74,7 @@ class Grant(Claim):
 
     @property
     def permit_numbers(self) -> tuple[int, ...]:
-        """Which permits of a semaphore this hold has, from 0. No other hold has one of them.
+        """The numbers of this hold's semaphore permits, counted from 0. No other hold shares them.
 
         Empty for a lock, and in a cell below feature level 5.
         """
@@ -84,49 +84,49 @@ class Grant(Claim):
 
     @property
     def held(self) -> bool:
-        """Certainly held now, by the local deadline."""
+        """Whether the lock is guaranteed to be held now, according to the local deadline."""
         return self._native.held
 
     @property
     def deadline(self) -> float:
-        """Until when it is certainly held, unless renewed: a reading of CLOCK_BOOTTIME."""
+        """The CLOCK_BOOTTIME time until which it is guaranteed to be held. Renewals extend it."""
         self._check_process()
         return self._native.deadline
 
     @property
     def remaining(self) -> float:
-        """How many seconds longer it is certainly held, unless renewed; 0: it isn't."""
+        """The seconds left until the deadline, or 0 if the lock is not held."""
         self._check_process()
         return self._native.remaining
 
     @property
     def lost(self) -> Future[Error]:
-        """Completes with the reason, an exception object, on loss; is cancelled by a release.
+        """A future whose result is the reason for the loss, as an exception object.
 
-        And by nothing else: Future.cancel() has no effect here.
+        A release cancels the future. Future.cancel() has no effect on it.
         """
         return self._loss()
 
     @blocking
     def wait_held(self, timeout: Duration | None = None) -> Steps[bool]:
-        """True as soon as it is held: at once, or when its suspended session resumes.
+        """Returns True once the grant is held: immediately, or when its suspended session resumes.
 
-        False: the time is up. LockLost: it is lost. NotHeld: it was released.
+        Returns False on timeout. Raises LockLost if it is lost, and NotHeld if it was released.
         """
         self._check_process()
         return (yield from self._wait_held(wait_ns(timeout)))
 
     def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
-        """A compare for Cell.txn() and Cell.put(): this hold is still the cell's word."""
+        """A condition for Cell.txn() and Cell.put(): the cell still considers this grant held."""
         return "holds", self._lock, "==", self.token
 
     @blocking
     def release(self) -> Steps[None]:
-        """Gives the hold back. NotHeld: it was before. LockLost: it was lost meanwhile."""
+        """Releases the lock. Raises NotHeld if it was already released, or LockLost if lost."""
         yield from self._release()
 
     def hand_over(self) -> Grant:
-        """Says that another thread or task will release this grant, and returns it.
+        """Declares that another thread or task will release this grant, and returns the grant.
 
         The caller may then wait for the lock again. The receiver owns the grant once it enters
         `with grant:`.
@@ -136,20 +136,21 @@ class Grant(Claim):
         return self
 
     def convert(self, mode: Mode, timeout: Duration | None = None) -> bool:
-        """Gives the hold another mode in place.
+        """Changes the hold's mode without releasing it.
 
-        To a weaker one at once, and the token stays. To any other as soon as nobody else's hold is
-        in the way, ahead of all who wait, and with a new token. False: the time is up, and the hold
-        is as it was. Deadlock, at once: another holder waits for an upgrade as well.
+        A conversion to a weaker mode is immediate, and keeps the token. Any other waits until no
+        other hold conflicts, goes ahead of all waiters, and gets a new token. Returns False on
+        timeout, with the hold unchanged. Raises Deadlock at once if another holder is also waiting
+        for an upgrade.
         """
         return run(self._convert(mode, timeout, this_agent()))
 
     def upgrade(self, timeout: Duration | None = None) -> bool:
-        """To exclusive; see convert()."""
+        """Converts the hold to exclusive mode. See convert()."""
         return self.convert("exclusive", timeout)
 
     def downgrade(self) -> None:
-        """To shared; see convert()."""
+        """Converts the hold to shared mode. See convert()."""
         self.convert("shared")
 
     def _enter(self, note: list[Leaving]) -> Grant:
@@ -183,13 +184,13 @@ class Grant(Claim):
             return (yield from answer(self._native.wait_held(limit_ns)))
 
     def _outlast_suspension(self) -> Steps[None]:
-        """Afterwards the grant is held or over."""
+        """Waits while the session is suspended. Afterwards the grant is held, released or lost."""
         if not self._native.over:
             with contextlib.suppress(NotHeld):
                 yield from self._wait_held(None)
 
     def _enter_body(self, agent: Agent) -> None:
-        """Raises if the body would run without the lock."""
+        """Starts a `with grant:` block. Raises if the block would run without the lock."""
         self._check_process()
         turn = self._newest_turn()
         if turn is None or self._holdings._ends[:1] == [None]:
@@ -219,7 +220,7 @@ class Grant(Claim):
         return attempt.or_nothing(steps())
 
     def _unknown_outcome(self) -> _holdfast.Pending[None] | None:
-        """Of a conversion that was interrupted, and may still come through."""
+        """If an interrupted conversion may still succeed, returns what to wait on to find out."""
         self._check_process()
         last = self._conversion
         if last is None or not last.is_undone or last.request.settled.done:
@@ -237,7 +238,7 @@ class Grant(Claim):
         return turns[-1] if turns else None
 
     def _leave(self, turn: object) -> bool:
-        """Counts that acquire off, and begins the release after the last. False: it was before."""
+        """Removes one acquire, and starts the release after the last. False: already removed."""
         if self._foreign:
             return False
         try:
@@ -272,14 +273,14 @@ class Grant(Claim):
         return LockLost(message, lock=self._lock, token=self._native.token)
 
     def _why_over(self) -> NotHeld:
-        """The error for a grant that was given back before."""
+        """Returns the error for a grant that was already released."""
         if self._lost_reason is not None:
             return self._lost_error()
         return NotHeld(f"{self._lock!r} was released already", lock=self._lock,
                        token=self._native.token)
 
     def _confirm(self, stops: bool | None = None) -> Steps[None]:
-        """After _leave(): raises what the release has come to. `stops`: see is_stop()."""
+        """After _leave(), waits for the release and raises its error. `stops`: see is_stop()."""
         stops = is_stopping() if stops is None else stops
         if self._turns:
             if not stops:
@@ -291,7 +292,7 @@ class Grant(Claim):
             with failures_about(self._lock, self._native.token):
                 yield from confirmed_soon(self._released) if stops else confirmed(self._released)
         except LockLost as lost:
-            # Perhaps the hold alone was, of which nobody has told us; the session may live.
+            # If only the hold was lost, not its session, this may be the first notice.
             self._lost_reason = lost
             raise
         finally:
@@ -312,21 +313,21 @@ class Grant(Claim):
 
 
 class Leaving:
-    """The end of a `with` body. It counts one acquire off, however often it is begun."""
+    """The exit from a `with` block. It undoes exactly one acquire, even if it is restarted."""
 
     def __init__(self, grant: Grant | None, bodies: dict[Attempt[Grant], object] | None = None,
                  body: Attempt[Grant] | None = None) -> None:
         self._grant = grant
-        # None: the body has released the grant itself.
+        # None if the block has already released the grant.
         self._turn = None if grant is None or grant._foreign else grant._newest_turn()
         if grant is not None and self._turn and body is not None and body.turn in grant._turns:
-            self._turn = body.turn  # a generator's later turn may outlast this one
+            self._turn = body.turn  # a later acquire by a generator may outlive this one
         self._bodies: dict[Any, object] = {} if bodies is None else bodies
         self._body = body
         self._is_awaited = False
 
     def steps(self, raised: BaseException | None, is_interrupted: bool = False) -> Steps[None]:
-        """`raised`: what the body ended with. It matters more than a failed release."""
+        """`raised` is the block's exception, if any. It takes precedence over a failed release."""
         self._bodies.pop(self._body, None)
         if self._grant is None or self._turn is None:
             return
@@ -342,7 +343,7 @@ class Leaving:
         try:
             yield from self._grant._confirm(stops)
         except Error as error:
-            # NotHeld: the body closed the session.
+            # NotHeld only means that the block closed the session, so it is ignored.
             if raised is None and type(error) is not NotHeld:
                 raise
 

@@ -1,9 +1,9 @@
 """Finding out whether a grant was passed to another thread, task or greenlet.
 
-Python tells nobody when an object is put into a queue or given to a thread. So the library looks,
-but only when it is about to refuse a wait because of the caller's own grant: it follows the
-variables of the others. It doesn't look into objects that the caller has too, such as `self`,
-except for those that exist to pass things on. Without proof, the grant stays the caller's.
+Python gives no notice when an object is put into a queue or passed to a thread. So just before the
+library rejects a wait because of the caller's own grant, it searches the other agents' variables
+for that grant. It skips objects that the caller also references, such as `self`, except for
+carriers such as queues. If the search finds nothing, the grant remains the caller's.
 """
 
 from __future__ import annotations
@@ -22,24 +22,24 @@ from holdfast._runtime import green
 from holdfast._runtime.agent import this_task
 from holdfast._runtime.process import ProcessBound
 
-# Enough for a grant in an object in a queue, in the closure of a thread that has yet to call it.
-# The search must stay short in a large program.
+# Limits that keep the search short in a large program. The depth is enough for a grant inside an
+# object, in a queue, in the closure of a thread that hasn't called it yet.
 _MAX_DEPTH = 10
 _MAX_OBJECTS = 50_000
-# Another thread may take the grant out of a queue behind the search's back, so it looks again.
+# The search is repeated, because it misses a grant that another thread is just taking from a queue.
 _SEARCHES = 3
 _PAUSE_S = 0.005
 _CARRIERS = (FunctionType, MethodType, functools.partial, queue.Queue, queue.SimpleQueue,
              threading.Thread)
 _CARRIER_PACKAGES = ("asyncio", "_asyncio", "gevent", "holdfast")
-# Of our own functions only these show that their caller has a grant: a @blocking one such as
-# release(), and the start of `with`. Each with the variable that has it.
+# The only library functions that show that their caller has a grant: a @blocking method such as
+# release(), and the entry of `with`. Each maps to the local variable that refers to the grant.
 _TAKING = {"method": "args", "_enter": "self"}
 _DEAD_ENDS = (str, bytes, int, float, type, ModuleType, CodeType, FrameType, ProcessBound)
 
 
 def is_with_another(grant: object, claims: object) -> bool:
-    """Another agent has the grant, or the method release() of the lock with these claims."""
+    """Whether another agent references the grant, or release() of the lock that owns `claims`."""
     for _ in range(_SEARCHES - 1 if len(sys._current_frames()) > 1 else 0):
         if _search(grant, claims):
             return True
@@ -67,7 +67,7 @@ def _search(grant: object, claims: object) -> bool:
 
 
 def _own_runners() -> list[object]:
-    """The caller itself, and its loop, which refers to everything."""
+    """The caller's thread, task and greenlet, and its event loop, which references everything."""
     task, hub = this_task(), green.hub()
     own: list[object] = [threading.current_thread()]
     if task is not None:
@@ -78,7 +78,7 @@ def _own_runners() -> list[object]:
 
 
 def _others(own: list[object]) -> Iterator[object]:
-    """What the other threads, tasks and greenlets have at hand."""
+    """Yields the objects that the other threads, tasks and greenlets reference directly."""
     this_frame = sys._getframe()
     for frame in sys._current_frames().values():
         if frame is not this_frame:
@@ -94,7 +94,7 @@ def _others(own: list[object]) -> Iterator[object]:
 
 
 def _variables(frame: FrameType | None) -> Iterator[object]:
-    """Of this frame and its callers: local variables, and the global ones that their code names."""
+    """Yields the local variables of this frame and its callers, and the globals that they use."""
     while frame is not None:
         if not frame.f_globals.get("__name__", "").startswith("holdfast."):
             if frame.f_locals is not frame.f_globals:

@@ -1,6 +1,6 @@
-"""Holdings: the holds of a session, or of a cell's own sessions, and the futures of their losses.
+"""Holdings: tracks the holds of a session, or of Cell.lock(), and their `lost` futures.
 
-A hold lasts also when nobody refers to its grant any more: a bare lock.acquire() must not unlock.
+A hold outlives the last reference to its grant, because a bare lock.acquire() must not unlock.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _FIRST_SWEEP = 8
 
 
 class _WhileHeld(dict[_holdfast.Grant, V]):
-    """Nobody may ever release a lost hold. Those are dropped whenever the dict has doubled."""
+    """A dict that drops finished holds whenever it doubles, as lost ones may never be released."""
 
     _sweep_at = _FIRST_SWEEP
 
@@ -51,8 +51,8 @@ class Holdings(ProcessBound):
         super().__init__()
         self._cell = cell
         self._holds: _WhileHeld[_Hold] = _WhileHeld()
-        self._losses: set[Loss] = set()  # what grants' owners wait on, until it is settled
-        # Empty while it lives. The first entry says why it was lost, or None: it was closed.
+        self._losses: set[Loss] = set()  # the unresolved `lost` futures
+        # Empty until the holdings end. Then the first entry is the error, or None after a close.
         self._ends: list[Error | None] = []
 
     @property
@@ -67,7 +67,7 @@ class Holdings(ProcessBound):
         self._holds.pop(native, None)
 
     def _has_passed_on(self, cycle: Sequence[CycleStep], agent: Agent) -> bool:
-        """True: the cycle may be no deadlock. It ends at a grant that isn't the caller's."""
+        """Whether the cycle may be a false deadlock: its last grant is no longer the caller's."""
         if not cycle or cycle[-1].token == 0:
             return False
         for native, hold in self._holds.copy().items():
@@ -77,7 +77,7 @@ class Holdings(ProcessBound):
         return True  # the receiver has released it meanwhile
 
     def _tell_loss(self, native: _holdfast.Grant, loss: Loss) -> None:
-        """Has `loss` settled when that hold is lost, or when the holdings end."""
+        """Arranges for `loss` to be resolved when the hold is lost, or when the holdings end."""
         losses: set[Any] = self._losses
         losses.add(loss)
         loss.add_done_callback(losses.discard)
@@ -88,21 +88,21 @@ class Holdings(ProcessBound):
         native.tell_loss(events.queue, events.register(loss))
 
     def _settle_all(self, lost_reason: Error | None) -> None:
-        """The holdings end: their grants were lost for this reason, or ended with them."""
+        """Ends the holdings, and resolves all `lost` futures. The reason is None after a close."""
         self._ends.append(lost_reason)
         for loss in list(self._losses):
             loss.settle(lost_reason)
 
 
-# A hold of Cell.lock() keeps its cell open, whatever becomes of the program's variables.
+# A hold from Cell.lock() keeps its cell open, even if the program drops all references to it.
 _anchors: _WhileHeld[CellHoldings] = _WhileHeld()
 
 
 class CellHoldings(Holdings):
-    """Behind Cell.lock(). libholdfast opens the sessions, so these end only with the cell."""
+    """The holds of Cell.lock(). libholdfast replaces their sessions, so only the cell ends them."""
 
     def _check_process(self) -> None:
-        self._cell._check_process()  # connects anew in a forked child
+        self._cell._check_process()  # reconnects in a forked child
 
     def _keep(self, claim: Claim) -> None:
         self._holds.add(claim._native, _Hold(claim._lock, weakref.ref(claim)))
@@ -114,7 +114,7 @@ class CellHoldings(Holdings):
 
 
 def _reminder(native: _holdfast.Grant, lock: str) -> Callable[[object], None]:
-    """Warns when the last reference to a grant goes while it is held: nobody can release it."""
+    """Returns a weakref callback that warns if a grant is garbage-collected while it is held."""
     def remind(gone: object) -> None:
         if not native.over:
             warnings.warn(f"the grant of {lock!r} was dropped without a release; the lock "

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 
-# The connection of each call without a `cell` that runs now, by its process, agent and endpoints.
+# The connections of running calls that were given no `cell`, by process, agent and endpoints.
 _running: dict[tuple[int, int, str | None], Cell] = {}
 
 
@@ -39,7 +39,7 @@ class _Decorator(Protocol):
 
 def only_one(name: str, wait: Duration | None = 0,
              cell: Cell | aio.Cell | None = None) -> _Decorator:
-    """Decorates a function: a call runs under the lock `name`, or returns None if that is taken.
+    """Decorates a function to run under the lock `name`, or return None if the lock is taken.
 
     >>> @holdfast.only_one("nightly")
     ... def report():
@@ -50,14 +50,16 @@ def only_one(name: str, wait: Duration | None = 0,
     ...     print(report())
     None
 
-    `wait`: how many seconds a call waits for the lock; None: for ever. `cell`: a connection to use.
-    Without one, each call opens its own as connect() does, so it also works in forked workers.
+    `wait` is how many seconds a call waits for the lock, or None for no limit. `cell` is the
+    connection to use. Without one, each call opens its own as connect() does, so it also works in
+    forked workers.
 
-    The call of an `async def` holds the lock while it is awaited. InvalidArgument: the body would
-    run after the call, as that of a generator, a context manager or a wrapped `async def` does.
+    An `async def` holds the lock while it is awaited. InvalidArgument is raised if the body would
+    run after the call returns, as with a generator, a context manager or a wrapped `async def`.
 
-    Unavailable: the cell can't be reached, and the function has not run. LockLost, after the
-    function: the lock was lost while it ran. Deadlock: calls inside calls would wait for ever.
+    A call raises Unavailable, without running the function, if the cell can't be reached. It raises
+    LockLost after the function if the lock was lost while it ran, and Deadlock if nested calls
+    would wait forever.
     """
     if not isinstance(name, str):
         raise InvalidArgument(f"the lock name must be a str, not {name!r}: write "
@@ -123,14 +125,15 @@ def _guard_awaited(function: Callable[..., Any], name: str, wait: float | None,
 
 
 def _is_short(wait: float | None, cell: Cell) -> bool:
-    """Then a call tries first, because a try gives a silent cell the connection's whole timeout."""
+    """Whether `wait` is shorter than the connection's timeout. The call then starts with a
+    non-blocking acquire, which gives an unresponsive cell that whole timeout."""
     _, timeout_ms, *_ = cell._settings
     return wait is not None and 0 < wait * 1e3 < timeout_ms
 
 
 def _connection(stack: contextlib.ExitStack | contextlib.AsyncExitStack, agent: Agent,
                 close_later: Callable[[Cell], object]) -> Cell:
-    """An inner call uses its caller's connection. Else the cell couldn't see a cycle of waits."""
+    """Nested calls share a connection, so that the cell can detect their deadlocks."""
     caller = os.getpid(), agent.waiter, os.environ.get("HOLDFAST_ENDPOINTS")
     if caller not in _running:
         close_later(cell := connect())
@@ -141,7 +144,7 @@ def _connection(stack: contextlib.ExitStack | contextlib.AsyncExitStack, agent: 
 
 @contextlib.contextmanager
 def _result() -> Iterator[list[Any]]:
-    """Once the function has given its result, the caller must not hear that the cell is away."""
+    """Suppresses Unavailable and Timeout once the function's result has been stored in the list."""
     result: list[Any] = []
     try:
         yield result
@@ -160,13 +163,13 @@ def _title(function: Callable[..., Any]) -> str:
 
 
 def _finished(function: Callable[..., Any], result: R) -> R:
-    """Refuses a result that still has the function's body to run.
+    """Returns the result, unless it shows that the function's body has yet to run.
 
-    Only the result tells: a wrapper may hand a coroutine on, or run it to its end.
+    Only the result can show this: a wrapper may either return a coroutine or run it to completion.
     """
     inner = inspect.unwrap(function)
     body = getattr(result, "gen", result) if type(result).__module__ == "contextlib" else result
-    # Another function's generator, such as that of path.glob(), is a value.
+    # Another function's generator, such as that of path.glob(), is an ordinary result.
     if isinstance(body, Coroutine):
         is_pending = True
     elif _is_generator(inner):

@@ -1,7 +1,7 @@
 """Origin: the context and the generators in which an acquire was made.
 
-The agent alone doesn't say whose grant it is. A framework runs many requests on one thread, each in
-a context of its own, and any agent may resume a generator.
+The agent alone doesn't identify a grant's owner. A framework runs many requests on one thread, each
+in its own contextvars context, and any agent may resume a generator.
 """
 
 from __future__ import annotations
@@ -24,32 +24,32 @@ GeneratorId = int | FrameType
 
 
 class _Series:
-    """Marks of which each was set in a context that had all the earlier ones."""
+    """A chain of marks, each of which was set in a context that had all the earlier ones."""
 
     def __init__(self) -> None:
         self.numbers = itertools.count(1)
 
 
-# The newest number of each series that this context has. A list of the marks themselves would make
-# each acquire slower, the more locks are held.
+# For each series, the number of the newest mark in this context. Storing the marks themselves would
+# make each acquire slower as more locks are held.
 _marks: contextvars.ContextVar[dict[weakref.ref[_Series], int]] = contextvars.ContextVar("holdfast")
 
 
 class Mark:
-    """Set in the current context, and so in each context that is copied from it afterwards."""
+    """A marker that is visible in the current context, and in all later copies of it."""
 
     def __init__(self) -> None:
         marks = {find: number for find, number in _marks.get({}).items() if find()}
         newest = next(reversed(marks), None)
         series, number = (None, 0) if newest is None else (newest(), marks[newest])
-        if series is None or next(series.numbers) != number + 1:  # another context has continued it
+        if series is None or next(series.numbers) != number + 1:  # another context has extended it
             series, number = _Series(), -1
         self._series, self._number = series, number + 1
         _marks.set({**marks, weakref.ref(series): self._number})
 
 
 def is_in_context(mark: Mark | None) -> bool:
-    """None is in every context."""
+    """Whether the mark is visible in the current context. None is visible in every context."""
     return mark is None or _marks.get({}).get(weakref.ref(mark._series), -1) >= mark._number
 
 
@@ -65,7 +65,7 @@ class _Name(str):
 
 
 def _id_of(frame: FrameType) -> GeneratorId:
-    """The generator's own, as long as the program leaves its name alone: see _Name."""
+    """Returns the ID of the frame's generator. It is stable unless the generator is renamed."""
     if (generator := _holdfast.generator_of(frame)) is None:
         return frame  # a generator compiled by Nuitka has a frame, but no link back from it
     name = generator.__qualname__
@@ -77,7 +77,7 @@ def _id_of(frame: FrameType) -> GeneratorId:
 
 
 class Caller:
-    """The generators in which the caller runs. It walks the stack at most once."""
+    """Finds the generators on the caller's stack, walking the stack at most once."""
 
     _found: list[GeneratorId] | None = None
 
@@ -88,31 +88,32 @@ class Caller:
 
 
 class Origin:
-    """Where the program calls the library now. `in_body`: a `with` statement will release."""
+    """Records the current context and generators. `in_body`: a `with` block will do the release."""
 
     def __init__(self, in_body: bool = False, asked_in: GeneratorId | None = None) -> None:
         self.in_body = in_body
         self.asked_in = asked_in  # the generator in which a task gave acquire() to this helper
-        # The innermost one, and those that use it as a context manager.
+        # The innermost generator, and the enclosing ones that use it as a context manager.
         self.generators: list[GeneratorId] = []
         for frame in _suspendable_frames():
             self.generators.append(_id_of(frame))
             if not _is_context_manager(frame):
                 break
-        # No framework lends these agents to one request after the other, except in generators.
+        # Outside generators, a task or the main thread owns its grants in every context: no
+        # framework reuses these agents for several requests.
         is_undivided = this_task() or threading.current_thread() is threading.main_thread()
         self.mark = None if is_undivided and not self.generators else Mark()
 
 
 def _suspendable_frames() -> list[FrameType]:
-    """The program's frames that can be suspended while their agent goes on; the innermost first."""
+    """The program's frames that can be suspended while their agent continues, innermost first."""
     task = this_task()
     root = None if task is None else getattr(task.get_coro(), "cr_frame", None)
-    # An `await` suspends a whole task.
+    # Coroutines count only outside a task, because an `await` suspends the whole task.
     kinds = _GENERATOR | (inspect.CO_COROUTINE if task is None else 0)
     found = []
     frame: FrameType | None = sys._getframe(1)
-    # All tasks have the frames beyond the event loop in common.
+    # Stop at the event loop, because all tasks share the frames beyond it.
     while frame is not None and (module := frame.f_globals.get("__name__")) != "asyncio.events":
         code = frame.f_code
         if (code.co_flags & kinds and not code.co_flags & inspect.CO_ITERABLE_COROUTINE
@@ -124,7 +125,7 @@ def _suspendable_frames() -> list[FrameType]:
 
 
 def _is_context_manager(generator: FrameType) -> bool:
-    """It is being entered now, perhaps through `yield from`."""
+    """Whether __enter__ or __aenter__ is running the generator, possibly through `yield from`."""
     frame = generator.f_back
     while frame is not None and frame.f_code.co_flags & inspect.CO_GENERATOR:
         frame = frame.f_back

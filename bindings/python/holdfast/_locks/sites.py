@@ -1,8 +1,8 @@
-"""Sites: how a lock object knows which `with` statement has ended.
+"""Matches a lock object's __exit__ call to the __enter__ call of the same `with` statement.
 
-Python gives __exit__ nothing of what __enter__ returned. The agent doesn't tell either: any thread
-may resume a generator, and asyncio closes an abandoned one in a new task. But both calls come from
-the same frame, or from the same ExitStack. That frame or stack is the statement's site.
+Python doesn't pass the result of __enter__ to __exit__. The agent doesn't identify the statement
+either: any thread may resume a generator, and asyncio closes an abandoned one in a new task. But
+both calls come from the same frame or the same ExitStack, which is called the statement's site.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import contextlib
 import sys
 from types import FrameType
 
-# A program's own context manager passes both calls on. The site is the statement that uses it.
+# Skip a program's own context manager that forwards these calls. Its user is the site.
 _PASSING_ON = ("__enter__", "__exit__", "__aenter__", "__aexit__")
 
 
@@ -23,7 +23,7 @@ def this_site() -> object:
         if module == "contextlib":
             stack = frame.f_locals.get("self")
             if isinstance(stack, (contextlib.ExitStack, contextlib.AsyncExitStack)):
-                return getattr(stack, "_exit_callbacks", stack)  # pop_all() moves them elsewhere
+                return getattr(stack, "_exit_callbacks", stack)  # survives a pop_all()
         elif not module.startswith("holdfast.") and frame.f_code.co_name not in _PASSING_ON:
             return frame
         frame = frame.f_back

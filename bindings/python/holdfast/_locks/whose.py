@@ -1,11 +1,11 @@
-"""Whose grant it is. docs/python.md has the rule, and docs/internals/library.md a table.
+"""Decides who owns a grant. See docs/python.md, and the table in docs/internals/library.md.
 
-Claim._is_callers() is that rule, and decides on re-entry, AlreadyHeld and Deadlock.
-Claims.meant() decides which grant a lock object's `held`, `token` and release() mean.
+Claim._is_callers() implements the ownership rule, which decides re-entry, AlreadyHeld and Deadlock.
+Claims.meant() decides which grant a lock object's `held`, `token` and release() refer to.
 
-No mutex guards this state, because a signal's handler may release a grant. Each change is one
-operation on a dict, and the dicts keep their order. any() and all() get lists: Python would drop
-an exception that comes while it closes an unfinished generator.
+No mutex guards this state, because a signal handler may release a grant. Each change is a single
+dict operation, and the dicts keep their order. any() and all() are given lists, because Python
+would drop an exception that is raised while it closes an unfinished generator.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.errors import Error, InvalidArgument, LockError, NotHeld, failures_about
 from holdfast._runtime.process import ProcessBound
 
-# A lock object remembers so many lost grants whose holders it doesn't know.
+# How many lost grants with unknown holders a lock object remembers.
 _MAX_STRAYS = 64
-# And so many generators whose last acquire has failed.
+# How many generators whose last acquire failed a lock object remembers.
 _MAX_FAILED = 1024
-# Before a wait, the library looks at so many of the agent's newest grants that have a context.
+# How many of an agent's newest context-bound grants settle_doubts() checks before a wait.
 _MAX_DOUBTFUL = 16
-_DOUBTFUL = "_holdfast_doubtful"  # the attribute of a runner that lists them
+_DOUBTFUL = "_holdfast_doubtful"  # the attribute of Agent.runner that lists those grants
 _ADVICE = ("Release only your own grant: use `with lock:`, or keep `grant = lock.acquire()` and "
            "finish with `if grant: grant.release()`, which is safer than checking lock.owned. "
            "If another thread or task should release the grant, call grant.hand_over() first")
@@ -42,7 +42,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 class Claim(ProcessBound):
-    """The part of a Grant that says whose it is."""
+    """The base of Grant, which tracks who owns the grant."""
 
     def __init__(self, native: _holdfast.Grant, lock: str, agent: Agent, asker: Agent | None,
                  through: Claims[Any] | None) -> None:
@@ -50,17 +50,17 @@ class Claim(ProcessBound):
         self._native = native
         self._lock = lock
         self._through = None if through is None else weakref.ref(through)
-        self._owner: Agent | None = agent  # None: handed over, to nobody in particular
-        self._asker = asker  # gave acquire() to the owner, as to a helper
-        self._giver: Agent | None = None  # has handed it over
-        self._waiter: int | None = agent.waiter  # as whose the cell counts it
-        self._turns: dict[object, Origin] = {}  # the acquires that it counts; none: released
+        self._owner: Agent | None = agent  # None: handed over, but not received yet
+        self._asker = asker  # the agent that had the owner run acquire() on its behalf
+        self._giver: Agent | None = None  # the agent that has handed the grant over
+        self._waiter: int | None = agent.waiter  # the holder for deadlock detection
+        self._turns: dict[object, Origin] = {}  # one per unreleased acquire; empty: released
         self._is_numbered = False  # the program has read its permit numbers
-        self._lost_reason: Error | None = None  # as the release told it
+        self._lost_reason: Error | None = None  # the loss that the release reported
 
     @property
     def _in_body(self) -> bool:
-        """A `with` statement of its owner will release it."""
+        """Whether a `with` block of its owner will release the grant."""
         return any([origin.in_body for origin in list(self._turns.values())])
 
     def _claims(self) -> Claims[Any] | None:
@@ -82,8 +82,8 @@ class Claim(ProcessBound):
             for each in origin.generators])
 
     def _is_callers(self, agent: Agent, caller: Caller | None = None) -> bool:
-        """The same agent has acquired it, in this context or in one that this was copied from
-        afterwards. Or the caller runs inside the generator that has."""
+        """Whether the caller owns the grant: the same agent acquired it, and runs in that context
+        or a later copy. Or the caller runs inside the generator that acquired it."""
         marks = [origin.mark for origin in list(self._turns.values())]
         is_own = self._is_of(agent) and any([is_in_context(mark) for mark in marks])
         return is_own or self._encloses(caller or Caller())
@@ -97,12 +97,12 @@ class Claim(ProcessBound):
         return any([origin.generators for origin in list(self._turns.values())])
 
     def _is_loose(self) -> bool:
-        """No agent that the library knows of will release it."""
+        """Whether no known live agent or `with` block is going to release the grant."""
         return not self._in_body and all([
             each is None or each.has_ended() for each in (self._owner, self._asker)])
 
     def _is_abandoned(self) -> bool:
-        """Its holder has ended. A job or a task, unlike a thread, may have returned the grant."""
+        """Whether its holder is gone. A finished job or task may have returned it to a caller."""
         if self._owner is None or not self._is_loose():
             return False
         return not self._is_in_generator() and (self._asker is not None
@@ -126,12 +126,12 @@ class Claim(ProcessBound):
             origin.in_body = False
 
     def _is_in_way_of(self, agent: Agent) -> bool:
-        """True: a wait for this grant would never end. Else the cell is told so."""
+        """Whether the agent would wait for its own grant. If not, updates deadlock detection."""
         owner = self._owner
         if self._is_callers(agent):
             is_passed_on = not self._in_body and is_with_another(self, self._claims())
             if is_passed_on and self._is_in_generator() and not self._encloses(Caller()):
-                self._count_for(None)  # the generator has moved, and keeps its grant
+                self._count_for(None)  # another agent now has the generator, with its grant
                 return False
             if is_passed_on and self._owner is owner:
                 self._give_to(None)
@@ -142,7 +142,7 @@ class Claim(ProcessBound):
 
 
 def settle_doubts(agent: Agent) -> None:
-    """Before a wait: the cell's search for deadlocks must not count other contexts' grants."""
+    """Before a wait, makes deadlock detection ignore the agent's grants from other contexts."""
     caller = Caller()
     for claim in _doubtful(agent):
         if claim._is_of(agent):
@@ -159,7 +159,7 @@ def _is_same(known: Agent | None, caller: Agent) -> bool:
 
 
 class _NotingAsker:
-    # mock.create_autospec() leaves `self` out only for what passes for a function.
+    # Pretend to be a function, because mock.create_autospec() omits `self` only for functions.
     __class__ = FunctionType  # type: ignore[assignment]
 
     def __init__(self, method: Callable[..., Any]) -> None:
@@ -180,9 +180,10 @@ class _NotingAsker:
 
 
 def noting_asker(method: F) -> F:
-    """For a method that helpers run: wait_for(lock.acquire()), to_thread(lock.release).
+    """Decorates a method that another agent may run, as in to_thread(lock.release).
 
-    The agent that looks the method up is the asker. Nothing else links the helper to it.
+    The agent that looks the method up is recorded as the asker. Nothing else links it to the
+    helper, which is the agent that runs the method.
     """
     return cast(F, _NotingAsker(method))
 
@@ -190,15 +191,15 @@ def noting_asker(method: F) -> F:
 class Use(enum.Enum):
     HELD = enum.auto()
     READ = enum.auto()  # the token or the deadline
-    CHANGE = enum.auto()  # needs the very grant, as READ does
+    CHANGE = enum.auto()  # needs the exact grant, as READ does
     RELEASE = enum.auto()  # any of several equal grants will do
 
 
 class _Past(NamedTuple):
     """How an agent's last use of a lock object ended."""
 
-    claim: Any  # the grant that it acquired or released; None: its acquire failed
-    mark: Mark | None = None  # the contexts that this is true of
+    claim: Any  # the grant that it acquired or released; None if its acquire failed
+    mark: Mark | None = None  # limits this record to the contexts that have the mark
     has_released: bool = False
 
 
@@ -206,31 +207,31 @@ C = TypeVar("C", bound=Claim)
 
 
 class Claims(Generic[C]):
-    """The grants that have come through one lock object."""
+    """The grants that were acquired through one lock object."""
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._claims: dict[C, None] = {}  # until they are released, or lost and forgotten
-        # By thread, job, task or greenlet.
+        # Keyed by thread, job, task or greenlet.
         self._pasts: weakref.WeakKeyDictionary[object, _Past] = weakref.WeakKeyDictionary()
         self._failed: dict[GeneratorId, None] = {}
         self._has_warned = False
 
     def unreleased(self) -> list[C]:
-        """The oldest first."""
+        """Returns the unreleased grants, oldest first."""
         return [claim for claim in list(self._claims) if claim._turns and not claim._foreign]
 
     def own(self, agent: Agent) -> C | None:
-        """The grant that is the caller's. A generator's goes before its present agent's."""
+        """Returns the caller's grant. A generator's takes precedence over that of its agent."""
         caller = Caller()
         own = [claim for claim in self.unreleased() if claim._is_callers(agent, caller)]
         inner = [claim for claim in own if claim._encloses(caller)]
         return (inner or own)[-1] if own else None
 
-    # -- what happens ------------------------------------------------------------------------------
+    # -- events ------------------------------------------------------------------------------------
 
     def on_waiting(self, asker: Agent | None) -> None:
-        """A task may give up on a helper that goes on waiting for it, or that never begins."""
+        """Marks an asking task as failed until a grant comes, since it may abandon its helper."""
         if asker is not None and asker.is_task and not self._asked_by(asker):
             self._note(asker, _Past(None))
 
@@ -244,7 +245,7 @@ class Claims(Generic[C]):
             self._note(asker, _Past(claim))
 
     def on_failed(self, agent: Agent, asker: Agent | None, was_refused: bool) -> None:
-        """`was_refused`: the lock was taken. Else the acquire has raised for another reason."""
+        """`was_refused` is true if the lock was taken, and false if the acquire raised."""
         if was_refused or not self._asked_by(agent):
             origin = Origin()
             self._note(agent, _Past(None, origin.mark))
@@ -266,7 +267,7 @@ class Claims(Generic[C]):
             self._pasts[runner] = past
 
     def _forget_lost(self, agent: Agent, asker: Agent | None) -> None:
-        """A new grant takes the place of its holder's lost one."""
+        """Forgets the lost grants that a new grant replaces, and any excess of ownerless ones."""
         strays, caller = [], Caller()
         for claim in _lost(self.unreleased()):
             if (claim._is_callers(agent, caller) or _is_same(claim._asker, asker or agent)
@@ -279,10 +280,10 @@ class Claims(Generic[C]):
         for claim in strays[:-_MAX_STRAYS]:
             self._claims.pop(claim, None)
 
-    # -- which one is meant ------------------------------------------------------------------------
+    # -- which grant the caller means --------------------------------------------------------------
 
     def is_owned(self) -> bool:
-        """The caller itself has a grant to release."""
+        """Whether the caller itself has a grant to release."""
         if self._look_up(Use.RELEASE, None)[0]:
             return True
         if not self._has_warned and any([claim._is_left_behind() for claim in self.unreleased()]):
@@ -293,7 +294,7 @@ class Claims(Generic[C]):
         return False
 
     def meant(self, use: Use, asker: Agent | None = None) -> C | None:
-        """The grant that the caller means; it may be over. LockError: that could be another's."""
+        """Returns the grant that the caller refers to, even if lost. LockError if ambiguous."""
         own, agent, past = self._look_up(use, asker)
         if own:
             return self._one_of(own, use)
@@ -302,11 +303,11 @@ class Claims(Generic[C]):
         return self._anothers(agent, past, use)
 
     def _look_up(self, use: Use, asker: Agent | None) -> tuple[list[C], Agent, _Past | None]:
-        """The caller's own grants; the agent for which it calls; and that agent's past."""
+        """Returns the caller's own grants, the agent that it acts for, and that agent's _Past."""
         agent = this_agent()
         if (claim := self.own(agent)) is not None:
             return [claim], agent, None
-        if asker is not None and asker.owner != agent.owner:  # the caller is its helper
+        if asker is not None and asker.owner != agent.owner:  # the caller is the asker's helper
             agent, past = asker, self._past_of(asker)
             if own := self._for_helper_of(asker):
                 return own, agent, past
@@ -317,15 +318,16 @@ class Claims(Generic[C]):
         asked = self._asked_by(agent)
         are_alike = not _lost(asked) and not any([claim._is_numbered for claim in asked])
         if are_alike and use is not Use.CHANGE:
-            asked = asked[-1:]  # all are the caller's, and nothing tells them apart
+            asked = asked[-1:]  # they are all the caller's, and interchangeable
         if agent.is_task:
             return asked or own, agent, past
-        # A thread may start others for their own sake, so its own refusal or loss counts for more.
+        # A thread may start other threads that acquire for themselves. So its own failure or loss
+        # takes precedence over their grants.
         has_none = (past is not None and past.claim is None) or self._has_lost_own(agent)
         return own or ([] if has_none else asked), agent, past
 
     def _for_helper_of(self, asker: Agent) -> list[C]:
-        """The asker may have acquired again since it gave release() away with a grant."""
+        """Prefers a grant that the asker handed over and lost, as it may have a new one by now."""
         claims = self.unreleased()
         given = [claim for claim in claims if _is_same(claim._giver, asker)]
         own = [claim for claim in claims
@@ -333,11 +335,11 @@ class Claims(Generic[C]):
         return _lost(given) or [claim for claim in own if not claim._in_body] or given or own
 
     def _anothers(self, agent: Agent, past: _Past | None, use: Use) -> C | None:
-        """The caller has no grant that the library knows of. It may have been given one."""
+        """Chooses a grant for a caller that owns none, but may have been passed one."""
         claims = self.unreleased()
         claims = [it for it in claims if not (it._native.over and it._is_abandoned())] or claims
         if past is not None and not past.claim._turns:
-            # The caller has had a grant. It must not take its successor's for that one.
+            # The caller had a grant earlier, and must not mistake the next holder's grant for it.
             last: C = past.claim
             was_lost = last._lost_reason is not None
             is_change = use in (Use.CHANGE, Use.RELEASE)
@@ -355,7 +357,7 @@ class Claims(Generic[C]):
         return self._one_of(claims, use) if claims else None
 
     def _for_stranger(self, claims: list[C]) -> C | None:
-        """The grant that a caller releases which has none of its own."""
+        """Chooses the grant to release for a caller that has none of its own."""
         if all([claim._in_body for claim in claims]):
             what = "the grant" if len(claims) == 1 else "more than one grant"
             raise NotHeld(f"can't release the lock: {what} of {self._name!r} is in another "
@@ -375,7 +377,7 @@ class Claims(Generic[C]):
         lost = _lost(claims)
         if use is Use.HELD and not lost:
             return claims[0]
-        # Each release ends one grant, the lost ones first. So never fewer are held than are in use.
+        # Release lost grants first, so that the number held never drops below the number in use.
         loose = [claim for claim in claims if claim._is_loose()]
         if stray := [claim for claim in loose if claim in lost]:
             return stray[0]
@@ -415,7 +417,7 @@ def _lost(claims: list[C]) -> list[C]:
 
 
 def programs_line() -> tuple[str, int]:
-    """Where the program has called the library: as FILE:LINE, and as a warning's stack level."""
+    """Returns the program's call into the library, as FILE:LINE and as a warning's stack level."""
     frame, level = sys._getframe(1), 1
     while frame.f_back and frame.f_globals.get("__name__", "").startswith("holdfast."):
         frame, level = frame.f_back, level + 1
