@@ -1,10 +1,10 @@
-"""What all recipes share: their names in the cell, their calls, how they wait and clean up.
+"""The common base of the recipes: key names, calls to the cell, waiting and cleanup.
 
-The recipe KIND with the name NAME has its keys and locks under "NAME/.KIND/". So two kinds never
-meet, and a rule or quota for a prefix of NAME covers the recipe too.
+A recipe of kind KIND named NAME keeps its keys and locks under "NAME/.KIND/". So two kinds never
+collide, and an access rule or quota for a prefix of NAME covers the recipe too.
 
-Waiters queue on a lock, the turn, and only its holder watches the keys. A change that must be
-undone has a Cleanup, which the library carries out in the background.
+Waiters queue on a lock, called the turn, and only its holder watches the keys. A change that may
+have to be undone has a Cleanup, a transaction that the library runs in the background.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from holdfast._runtime.watch import Watch
 
 _KINDS = (".barrier", ".counter", ".double-barrier", ".latch", ".party", ".queue")
 _MOST_NAME_BYTES = 400  # leaves room for the longest key of a recipe
-_CHECK_EVERY = 0.25  # seconds between two local checks that the session of a watcher lives
+_CHECK_EVERY = 0.25  # seconds between local checks that a watcher's session is alive
 
 
 def unique() -> str:
@@ -56,14 +56,14 @@ def whole_number(what: str, number: int, least: int | None = None) -> int:
 
 
 def insist(task: _holdfast.Cleanup) -> Steps[bool]:
-    """Carries the cleanup out. False: its compares didn't hold. LeaseLost: the session is over."""
+    """Runs the cleanup, and returns whether its compares held. LeaseLost if the session is over."""
     with failures_about():
         task.start()
         return (yield from confirmed(task.outcome))
 
 
 def undo(task: _holdfast.Cleanup | None, raised: BaseException) -> Steps[None]:
-    """Starts the cleanup after `raised`, which matters more, and waits for it for a while."""
+    """Starts the cleanup after the exception `raised`, and waits a limited time for it."""
     if task is not None:
         task.start()
         with contextlib.suppress(_holdfast.Failure):  # in a forked child
@@ -71,7 +71,7 @@ def undo(task: _holdfast.Cleanup | None, raised: BaseException) -> Steps[None]:
 
 
 class Recipe:
-    """The base of each recipe."""
+    """The base class of all recipes."""
 
     _kind: ClassVar[str]
 
@@ -94,11 +94,11 @@ class Recipe:
 
     @property
     def name(self) -> str:
-        """As it was given to the session."""
+        """The name with which the recipe was created."""
         return self._name
 
     def __bool__(self) -> bool:
-        """Always true, also where len() is 0."""
+        """Always true, even if len() is 0."""
         return True
 
     def __repr__(self) -> str:
@@ -107,14 +107,14 @@ class Recipe:
     # -- calls -------------------------------------------------------------------------------------
 
     def _check(self) -> None:
-        """LeaseLost: the session is over. It asks no node."""
+        """Raises LeaseLost if the session is over. This is a local check."""
         lease = self._session.lease  # raises Forked in a child
         if self._session._is_over:
             raise self._session._over(f"the session with lease {lease} is over, so this "
                                       f"{self._kind} can't be used")
 
     def _renew(self) -> Steps[None]:
-        """LeaseLost: the cell has ended the lease."""
+        """Renews the lease, and raises LeaseLost if the cell no longer has it."""
         return steps_of(type(self._session).renew)(self._session)
 
     def _get(self, key: str) -> Steps[KeyValue | None]:
@@ -127,7 +127,7 @@ class Recipe:
 
     def _txn(self, compare: Sequence[Compare], then: Sequence[Operation],
              undone_by: _holdfast.Cleanup | None = None) -> Steps[bool]:
-        """True: the compares held. `undone_by` won't reach the cell before this transaction."""
+        """Returns whether the compares held. The cleanup `undone_by` is never sent before this."""
         self._check()
         rows = compare_rows(compare), operation_rows(then)
         with failures_about():
@@ -137,7 +137,7 @@ class Recipe:
 
     def _cleanup(self, compare: Sequence[Compare], then: Sequence[Operation],
                  orelse: Sequence[Operation] = ()) -> _holdfast.Cleanup:
-        """A transaction that does nothing until it is started."""
+        """Prepares a transaction, which is sent only when its start() is called."""
         return _holdfast.new_cleanup(
             self._cell._native, self._session._native, compare_rows(compare),
             operation_rows(then), operation_rows(orelse))
@@ -146,7 +146,7 @@ class Recipe:
 
     def _wait(self, lock: str, look: Callable[[], Steps[bool]], watched: str,
               deadline: Deadline) -> Steps[bool]:
-        """Waits for something that lets all waiters go. `look` says whether it has happened."""
+        """Waits until `look` returns true, for a condition that releases all waiters at once."""
         if (yield from look()):
             return True
         if deadline.left == 0:
@@ -154,7 +154,7 @@ class Recipe:
         turn = Turn(self._session, self._prefix + lock, look)
 
         def steps() -> Steps[bool]:
-            # Without the turn the time is up, and one more look follows: its holder may be slow.
+            # Even after a timeout, check the condition once more: the turn's holder may be slow.
             yield from turn.take(deadline)
             return (yield from self._watch_until(look, watched, deadline))
 
@@ -162,26 +162,26 @@ class Recipe:
 
     def _watch_until(self, look: Callable[[], Steps[T]], watched: str,
                      deadline: Deadline) -> Steps[T]:
-        """Looks again after each change of a key under `watched`, until the result is true."""
+        """Calls `look` after each change under `watched`, until it returns a true value."""
         found = yield from look()
         while not found and deadline.left != 0:
             watch = yield from steps_of(type(self._cell).watch)(self._cell, watched)
-            # The keys say all that a recipe needs, so a gap in the events only calls for a look.
+            # Only the current keys matter, so a gap in the events just causes another check.
             with watch, contextlib.suppress(Compacted):
-                # The first of these looks finds what happened before the watch began.
+                # The first check catches any change from before the watch started.
                 while not (found := (yield from look())):
                     if not (yield from self._changed(watch, deadline)):
                         break
         return found
 
     def _changed(self, watch: Watch, deadline: Deadline) -> Steps[bool]:
-        """False: no key changed in time."""
+        """Waits for a key to change. Returns False on timeout."""
         next_event = steps_of(Watch.next)
         while (left := deadline.left) != 0:
             self._check()
             event = yield from next_event(watch, min(left or _CHECK_EVERY, _CHECK_EVERY))
             if event is not None and event.type in ("put", "delete"):
                 while (yield from next_event(watch, 0)):
-                    pass  # one look covers them all
+                    pass  # drain the events, since one check covers them all
                 return True
         return False

@@ -1,4 +1,4 @@
-"""Counter: a shared whole number."""
+"""Counter: a shared integer."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from holdfast._runtime.steps import Steps, blocking
 
 
 class Counter(Recipe):
-    """Made by Session.counter(): a whole number that begins at 0 and outlives all sessions.
+    """Created by Session.counter(). An integer that starts at 0 and outlives all sessions.
 
     >>> counter = session.counter("invoices")
     >>> counter.add(), counter.add(10), counter.add(-1), counter.get()
     (1, 11, 10, 10)
     """
 
-    # The key "value" has the number in decimal digits.
+    # The key "value" stores the number in decimal.
     _kind = "counter"
 
     @blocking
     def get(self) -> Steps[int]:
-        """Its value now."""
+        """Returns the current value."""
         return _number((yield from self._get(self._prefix + "value")))
 
     @blocking
     def add(self, n: int = 1) -> Steps[int]:
-        """Adds `n` and returns the sum. Callers are served one after the other, in order."""
+        """Adds `n` and returns the new value. Concurrent callers are served in order."""
         whole_number("the step of a counter", n)
         self._check()
         key = self._prefix + "value"
-        # Without the turn, all but one of many clients would fail the compare, again and again.
+        # Queue for the turn. Otherwise all but one of many clients would keep failing the compare.
         turn = Turn(self._session, self._prefix + "turn", None)
 
         def steps() -> Steps[int]:
@@ -47,7 +47,7 @@ class Counter(Recipe):
 
     @blocking
     def set(self, n: int) -> Steps[None]:
-        """Gives it this value, whatever it had."""
+        """Sets the value unconditionally."""
         digits = str(whole_number("the value of a counter", n))
         yield from self._txn([], [("put", self._prefix + "value", digits)])
 

@@ -1,10 +1,11 @@
-"""DoubleBarrier: members that begin together and end together.
+"""DoubleBarrier: makes a group of members start together and finish together.
 
-Members have leased keys under "members/ROUND/". The member that finds `n` opens the gate.
+Each member has a leased key under "members/ROUND/". The member that counts `n` of them marks the
+key "gate" as open.
 
-Each member that comes or gives up also writes the gate, so a count is true as long as the gate is
-unchanged. Nobody joins a round without members. So a slow member still finds its own round over
-when fast ones have begun the next.
+A member that joins or withdraws also writes the gate, so a count stays valid while the gate is
+unchanged. Nobody joins a round that has no members. So a slow member still sees that its own round
+is over after fast ones have started the next.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from holdfast._runtime.steps import Steps, blocking
 
 @dataclass(frozen=True)
 class _Round:
-    """One use of a double barrier, as the key "gate" has it."""
+    """One use of a double barrier, as stored in the key "gate"."""
 
     id: str
     n: int
@@ -39,9 +40,9 @@ class _Round:
 
 
 class DoubleBarrier(Recipe):
-    """Made by Session.double_barrier(): one of `n` members that begin together and end together.
+    """Created by Session.double_barrier(). One of `n` members that start and finish together.
 
-    Each member has an object of its own. When all have left, they may enter again.
+    Each member needs its own object. Once all have left, they may enter again.
 
     >>> member = session.double_barrier("step", 1)
     >>> if member.enter(timeout=60):
@@ -64,10 +65,10 @@ class DoubleBarrier(Recipe):
 
     @blocking
     def enter(self, timeout: Duration | None = None) -> Steps[bool]:
-        """Waits until `n` members have entered. A later one passes while any of them is inside.
+        """Waits until `n` members have entered. A latecomer passes while any of them is inside.
 
-        False: the time is up, and this member doesn't count any more. Nor does a member whose
-        session has ended. InvalidArgument: the others wait for another `n`.
+        Returns False on timeout, and the member then no longer counts. Neither does a member whose
+        session has ended. Raises InvalidArgument if the others use a different `n`.
         """
         deadline = Deadline(timeout)
         if self._inside:
@@ -82,7 +83,7 @@ class DoubleBarrier(Recipe):
                 gate = yield from self._get(self._gate)
                 if gate and (now := _Round.parse(gate)).id == joined.id:
                     return now.open
-                yield from self._renew()  # a round goes only when its members' leases have
+                yield from self._renew()  # our round is gone, so this raises LeaseLost
                 return False
 
             self._inside = (
@@ -100,7 +101,7 @@ class DoubleBarrier(Recipe):
     def leave(self, timeout: Duration | None = None) -> Steps[bool]:
         """Leaves, and waits until all members have left or lost their sessions.
 
-        False: the time is up. This member has left; call it again to wait on.
+        Returns False on timeout. The member has left anyway, and can call this again to wait.
         """
         deadline, joined = Deadline(timeout), self._round
         self._check()
@@ -163,9 +164,9 @@ class DoubleBarrier(Recipe):
                 [("delete", self._key(joined)), ("put", self._gate, gathering)])
 
     def _give_up(self, joined: _Round) -> Steps[bool]:
-        """False: the gate opened first, and the others count on this member."""
+        """Withdraws from the round. False: the gate opened first, so this member must enter."""
         if not (yield from insist(self._cleanup(*self._withdrawal(joined)))):
-            # An attempt whose answer was lost may have removed the key.
+            # An earlier attempt, whose response was lost, may have deleted the key.
             return (yield from self._get(self._key(joined))) is None
         gate = yield from self._get(self._gate)
         if (gate and _Round.parse(gate) == joined

@@ -1,4 +1,4 @@
-"""Barrier and Latch: gates that hold all waiters until they open."""
+"""Barrier and Latch: recipes that block all waiters until they open."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from holdfast._runtime.steps import Steps, blocking, steps_of
 
 
 class Barrier(Recipe):
-    """Made by Session.barrier(). Waiters wait while it stands. It outlives its creator's session.
+    """Created by Session.barrier(). Blocks waiters while it is up, even after that session ends.
 
     >>> barrier = session.barrier("migration")
     >>> barrier.create()
@@ -24,31 +24,31 @@ class Barrier(Recipe):
     True
     """
 
-    # The key "up" is there while the barrier stands.
+    # The key "up" exists while the barrier is up.
     _kind = "barrier"
 
     @blocking
     def create(self) -> Steps[bool]:
-        """Puts it up. False: it stood already."""
+        """Puts the barrier up. Returns False if it was already up."""
         key = self._prefix + "up"
         return (yield from self._txn([unchanged(key, None)], [("put", key, b"")]))
 
     @blocking
     def remove(self) -> Steps[bool]:
-        """Lets all waiters go, also if it is created again at once. False: it didn't stand."""
+        """Releases all waiters, even if it is recreated at once. Returns False if it wasn't up."""
         key = self._prefix + "up"
         return (yield from self._txn([exists(key)], [("delete", key)]))
 
     @blocking
     def wait(self, timeout: Duration | None = None) -> Steps[bool]:
-        """Waits until it doesn't stand. False: the time is up."""
+        """Waits until the barrier is not up. Returns False on timeout."""
         deadline, key = Deadline(timeout), self._prefix + "up"
         first = yield from self._get(key)
         if first is None:
             return True
         created = first.create_revision
 
-        # A barrier that is removed and created again is another one, with a turn of its own.
+        # A barrier that is removed and recreated counts as a new one, with its own turn.
         def removed() -> Steps[bool]:
             now = yield from self._get(key)
             return now is None or now.create_revision != created
@@ -57,9 +57,9 @@ class Barrier(Recipe):
 
 
 class Latch(Recipe):
-    """Made by Session.latch(). It opens after `n` count-downs, by any sessions, and stays open.
+    """Created by Session.latch(). It opens after `n` count-downs by any sessions, and stays open.
 
-    All users of a name give the same `n`, else they get InvalidArgument.
+    All users of a name must pass the same `n`, or they get InvalidArgument.
 
     >>> latch = session.latch("shards-loaded", 2)
     >>> latch.count_down()
@@ -70,7 +70,7 @@ class Latch(Recipe):
     True
     """
 
-    # The version of the key "count" counts, so a count-down is one put. Its value is `n`.
+    # Each count-down is a put of `n` to the key "count", whose version therefore counts them.
     _kind = "latch"
 
     def __init__(self, session: Session, name: str, n: int) -> None:
@@ -80,7 +80,7 @@ class Latch(Recipe):
 
     @blocking
     def count_down(self) -> Steps[None]:
-        """Counts one, for good: also if the session ends. An open latch stays as it is."""
+        """Counts down by one, which the session's end doesn't undo. An open latch is unchanged."""
         while self._missing((yield from self._get(self._key))):
             put: list[Operation] = [("put", self._key, str(self._n))]
             ours: list[Compare] = [("value", self._key, "==", str(self._n)),
@@ -91,13 +91,13 @@ class Latch(Recipe):
 
     @blocking
     def remaining(self) -> Steps[int]:
-        """How many count-downs are missing."""
+        """Returns how many more count-downs are needed to open the latch."""
         return self._missing((yield from self._get(self._key)))
 
     @blocking
     def wait(self, timeout: Duration | None = None) -> Steps[bool]:
-        """Waits until it opens, also if its key is removed at once. False: the time is up."""
-        last: tuple[KeyValue | None, int] | None = None  # the key and the revision of a look
+        """Waits until it opens, even if its key is deleted at once. Returns False on timeout."""
+        last: tuple[KeyValue | None, int] | None = None  # the key and revision at the last check
         has_opened = False
 
         def opened() -> Steps[bool]:
@@ -123,7 +123,7 @@ class Latch(Recipe):
 
     def _opened_unseen(self, before: KeyValue | None, revision: int,
                        now: KeyValue | None) -> Steps[bool]:
-        """True: the latch opened after `revision`, though its key may have been removed since."""
+        """Whether the latch opened after `revision`, even if its key has been deleted since."""
         if before and now and before.create_revision == now.create_revision:
             return False
         history = steps_of(type(self._cell).history)

@@ -1,4 +1,4 @@
-"""What recipes need of the session that makes them."""
+"""The interface that recipes need from the session that creates them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from holdfast._runtime.keys import Leased
 
 class Session(Leased, Protocol):
     _native: _holdfast.Session
-    _lookouts: dict[str, Any]  # for the turns, by lock
+    _lookouts: dict[str, Any]  # the turn.Lookout for each lock name
 
     @property
     def _cell(self) -> Connection: ...

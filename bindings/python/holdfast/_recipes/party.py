@@ -1,4 +1,4 @@
-"""Party: the living members of a group."""
+"""Party: tracks the live members of a group."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from holdfast._runtime.steps import Steps, blocking, run, steps_of
 
 @dataclass
 class _Membership:
-    """From one join to its leave. Each has a new key, so a late removal can't end the next one."""
+    """One join and its leave. Each has a new key, so a late removal can't delete the next one."""
 
     key: str
     removal: _holdfast.Cleanup
@@ -23,7 +23,7 @@ class _Membership:
 
 
 class Party(Recipe):
-    """Made by Session.party(): one member of a group, until it leaves or its session ends.
+    """Created by Session.party(). One member of a group, until it leaves or its session ends.
 
     >>> party = session.party("workers", b"host-a:8080")
     >>> with party:
@@ -33,7 +33,7 @@ class Party(Recipe):
     []
     """
 
-    # Each member has a key under "members/" that ends with its session.
+    # Each member has a key under "members/", attached to its session's lease.
     _kind = "party"
 
     def __init__(self, session: Session, name: str, value: Bytes) -> None:
@@ -43,7 +43,7 @@ class Party(Recipe):
 
     @blocking
     def join(self) -> Steps[None]:
-        """Twice is fine. If the first one raises, this is no member."""
+        """Joins the party. Idempotent. If the first call raises, the member has not joined."""
         if self._membership.is_over:
             self._membership.removal.start()
             self._membership = self._new_membership()
@@ -60,7 +60,7 @@ class Party(Recipe):
 
     @blocking
     def leave(self) -> Steps[bool]:
-        """False: it was no member."""
+        """Leaves the party. Returns False if this object was not a member."""
         self._check()
         own = self._membership
         was_over, own.is_over = own.is_over, True
@@ -68,13 +68,13 @@ class Party(Recipe):
 
     @blocking
     def members(self) -> Steps[list[bytes]]:
-        """The values of all members, in the order of joining. The caller needn't be one."""
+        """Returns all members' values, in the order of joining. The caller needn't be a member."""
         members = yield from self._keys(self._prefix + "members/")
         return [each.value for each in sorted(members, key=lambda each: each.create_revision)]
 
     @blocking
     def size(self) -> Steps[int]:
-        """How many members there are. len() says the same."""
+        """Returns the number of members, as len() does."""
         return len((yield from self._keys(self._prefix + "members/")))
 
     def __len__(self) -> int:

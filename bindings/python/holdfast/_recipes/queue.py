@@ -1,11 +1,11 @@
 """Queue: small values, first in, first out.
 
-Entries wait as "entries/NUMBER". take() moves one to "taken/NUMBER" and puts a leased claim beside
-it. A taken entry without a claim has come back, and goes first. The key "head" has the next number,
-so that a consumer need not list a long queue.
+Waiting entries are stored as "entries/NUMBER". take() moves one to "taken/NUMBER", and adds a
+leased claim key. A taken entry without a claim has been returned, and is served first. The key
+"head" stores the next number, so that a consumer need not list a long queue.
 
 get() deletes the entry, and keeps a leased receipt under "got/" until it returns. The receipt lets
-an interrupted get() put the entry back exactly once, whether or not it heard the cell's answer.
+an interrupted get() put the entry back exactly once, whether or not it got the cell's response.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from holdfast._runtime.errors import ResourceExhausted
 from holdfast._runtime.keys import Bytes, Compare, KeyValue, Operation, as_bytes
 from holdfast._runtime.steps import Steps, blocking, run
 
-# Seconds that a consumer whose time is up still waits for the turn, while there are entries.
+# Extra seconds that a consumer waits for the turn after its timeout, if the queue has entries.
 _GRACE = 0.5
 
 
 class Queue(Recipe):
-    """Made by Session.queue(): small values, first in, first out. Entries outlive all sessions.
+    """Created by Session.queue(). A FIFO queue of small values. Entries outlive all sessions.
 
-    Waiting consumers are served in the order in which they came.
+    Waiting consumers are served in order of arrival.
 
     >>> queue = session.queue("jobs")
     >>> queue.put(b"first")
@@ -51,10 +51,10 @@ class Queue(Recipe):
 
     @blocking
     def get(self, timeout: Duration | None = None) -> Steps[bytes | None]:
-        """Removes the first entry and returns it; waits for one. None: the time is up.
+        """Waits for the first entry, removes it and returns it. Returns None on timeout.
 
         A call that is cancelled or interrupted leaves the entry in the queue, unless a quota is
-        full. The entry is lost if the caller dies with it. take() prevents that.
+        full. The entry is lost if the caller crashes before processing it. take() prevents that.
         """
         put_back: _holdfast.Cleanup | None = None
         receipt = self._prefix + "got/" + unique()
@@ -83,22 +83,23 @@ class Queue(Recipe):
             raise
         if entry is None:
             return None
-        # No wait may follow: a cancellation in it would lose the entry.
+        # Don't wait for this deletion: a cancellation during the wait would lose the entry.
         self._cleanup([], [("delete", receipt)]).start()
         return entry.value
 
     def take(self, timeout: Duration | None = None) -> Take:
-        """Lends the first entry to the body of `with`; waits for one. None: the time is up.
+        """Waits for the first entry, and claims it for a `with` block. Yields None on timeout.
 
-        The entry is removed when the body ends. It returns to the front of the queue if the body
-        raises or the session ends, so its work may be done twice. LeaseLost, after the body: the
-        session ended first. In the body, `attempts` of this call's result counts the entry's takes.
+        The entry is removed when the block ends. It returns to the front of the queue if the block
+        raises or the session ends, so it may be processed twice. LeaseLost is raised after the
+        block if the session ended first. Inside the block, the `attempts` property of this call's
+        result says how often the entry has been taken.
         """
         return Take(self, timeout)
 
     @blocking
     def size(self) -> Steps[int]:
-        """How many entries wait; those that a take() has now don't. len() says the same."""
+        """Returns the number of waiting entries, as len() does. Claimed entries don't count."""
         keys = yield from self._keys(self._prefix)
         return (sum(each.key.startswith(self._prefix + "entries/") for each in keys)
                 + len(self._come_back(keys)))
@@ -108,7 +109,7 @@ class Queue(Recipe):
 
     def _consume(self, remove: Callable[[KeyValue], Steps[bool]],
                  deadline: Deadline) -> Steps[KeyValue | None]:
-        """The first entry for which `remove` is true. None: the time is up."""
+        """Returns the first entry for which `remove` succeeds, or None on timeout."""
         self._check()
         turn = Turn(self._session, self._prefix + "turn", self._first)
 
@@ -121,8 +122,8 @@ class Queue(Recipe):
             if not (yield from turn.take(deadline)):
                 if (yield from self._first()) is None:
                     return None
-                # The consumers ahead are being served, and may leave an entry. If the turn doesn't
-                # come even now, its holder is stopped or dead.
+                # The consumers ahead are being served, and may leave an entry for us. If the turn
+                # still doesn't come, its holder is paused or dead, so continue without it.
                 yield from turn.take(Deadline(_GRACE))
             return (yield from self._watch_until(look, self._prefix, deadline))
 
@@ -135,11 +136,11 @@ class Queue(Recipe):
         if head and (first := (yield from self._get(
                 f"{self._prefix}entries/{head.value.decode()}"))):
             return first
-        # The queue is new or empty, or the cell's numbers have jumped.
+        # The queue is new or empty, or the sequence numbers have a gap.
         return next(iter((yield from self._keys(self._prefix + "entries/"))), None)
 
     def _come_back(self, keys: list[KeyValue]) -> list[KeyValue]:
-        """The taken entries without a claim."""
+        """Returns the taken entries that no longer have a claim, and so are available again."""
         names = {each.key for each in keys}
         return [each for each in keys if each.key.startswith(self._prefix + "taken/")
                 and not each.key.endswith(".by") and each.key + ".by" not in names]
@@ -151,29 +152,29 @@ class Queue(Recipe):
         return self._taken(entry) + ".by"
 
     def _free(self, entry: KeyValue) -> list[Compare]:
-        """No other consumer has removed or claimed the entry since it was read."""
+        """Compares that hold if no consumer has removed or claimed the entry since it was read."""
         return [unchanged(entry.key, entry), unchanged(self._claim(entry), None)]
 
     def _advance(self, entry: KeyValue) -> list[Operation]:
-        """Moves the head past the entry, unless the entry has come back."""
+        """Operations that move the head past the entry. A returned entry needs none."""
         if entry.key == self._taken(entry):
             return []
         return [("put", self._prefix + "head", f"{int(entry.key.rpartition('/')[2]) + 1:010}")]
 
 
 class Take:
-    """Made by Queue.take(). Lends the first entry of a queue to the body of `with`."""
+    """Created by Queue.take(). Claims the first entry of a queue for a `with` block."""
 
     def __init__(self, queue: Queue, timeout: Duration | None) -> None:
         self._queue = queue
         self._timeout = timeout
         self._attempts = 0
         self._finish: _holdfast.Cleanup | None = None  # removes the entry
-        self._end: _holdfast.Cleanup | None = None  # gives it back, until the body has succeeded
+        self._end: _holdfast.Cleanup | None = None  # returns the entry, until the block succeeds
 
     @property
     def attempts(self) -> int:
-        """How often the entry has been taken, this time included. 0: there is no entry.
+        """How often the entry has been taken, including this time, or 0 if there is no entry.
 
         A call that was interrupted just as it got the entry counts too.
         """
@@ -214,7 +215,7 @@ class Take:
         elif self._finish is not None and not self._queue._session._foreign:
             self._end = self._finish
             if not (yield from insist(self._finish)):
-                # Either an attempt whose answer was lost did it, or the claim ended with the lease.
+                # An earlier attempt deleted the claim, or the lease expired and renewing raises.
                 yield from self._queue._renew()
 
     def _enter(self, note: list[object]) -> bytes | None:

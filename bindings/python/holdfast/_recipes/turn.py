@@ -1,8 +1,8 @@
 """Turn: the lock on which the callers of a recipe queue.
 
-The turn gives order and spares the cell a herd. No recipe is safe because of it: every change is a
-guarded transaction. So waiters may go around a holder that stalls, such as a task whose loop is
-blocked while its lease is renewed. They then queue on the next lock: TURN.2, TURN.3 and so on.
+The turn orders callers and prevents a thundering herd. Safety doesn't depend on it, because every
+change is a guarded transaction. So waiters may bypass a stalled holder, such as a task whose loop
+is blocked while its lease is still renewed. They then queue on the next lock: TURN.2, TURN.3, etc.
 """
 
 from __future__ import annotations
@@ -25,28 +25,28 @@ from holdfast._runtime.errors import (
 )
 from holdfast._runtime.steps import Steps, T, Wait, answer, cleanup
 
-# A holder has stalled if two looks, this many seconds apart, find it there and its work undone.
+# A holder has stalled if two checks, this many seconds apart, find it holding with work pending.
 _PATIENCE = 1.0
-_LONGEST_PAUSE = 4.0  # between two looks while there is no work
-_SHORTEST_WAIT = 0.05  # a free turn comes within it, and needs no look
-_MOST_LOOKOUTS = 1024  # of one session
+_LONGEST_PAUSE = 4.0  # seconds between checks while there is no work
+_SHORTEST_WAIT = 0.05  # a free turn is granted within this time, without any check
+_MOST_LOOKOUTS = 1024  # per session
 
 
 @dataclass
 class Lookout:
-    """What one session knows of a turn's holder. One of the session's waiters looks for all.
+    """A session's view of whether a turn's holder has stalled. One waiter checks for all.
 
-    It outlasts a call, so that many short waits find a stalled holder as one long wait does.
+    It outlives a call, so that many short waits detect a stalled holder just as one long wait does.
     """
 
-    due: float  # of the next look
+    due: float  # when the next check is due
     pause: float = _PATIENCE
-    suspect: int = 0  # the holder's token, if the last look found work
+    suspect: int = 0  # the holder's token, if the last check found pending work
     has_stalled: bool = False
 
 
 class Turn:
-    """One caller's place. `has_work` says whether the holder has something to do; None: always."""
+    """One caller's place in line. `has_work` says if the holder has work; None means always."""
 
     def __init__(self, session: Session, lock: str,
                  has_work: Callable[[], Steps[object]] | None) -> None:
@@ -56,7 +56,7 @@ class Turn:
         self._request = _holdfast.new_request()
 
     def around(self, steps: Steps[T]) -> Steps[T]:
-        """Takes the steps, and passes on the turn that they have taken or waited for."""
+        """Runs the steps, and then releases the turn or cancels the wait for it."""
         try:
             result = yield from steps
             yield from self._pass_on(None)
@@ -66,13 +66,13 @@ class Turn:
             raise
 
     def take(self, deadline: Deadline) -> Steps[bool]:
-        """Only inside around(). False: the time is up."""
+        """Waits for the turn, and returns False on timeout. Call it only inside around()."""
         with contextlib.suppress(LockDelay), failures_about(self._first_lock):
             while True:
                 self._request.abandon()
                 lock = yield from self._lock_in_use()
                 self._request = _holdfast.new_request()
-                # As an agent of its own: a turn is part of no deadlock.
+                # Use a new agent number, so that a turn is never part of a deadlock cycle.
                 self._session._native.acquire(self._request, (lock, "exclusive", "", 0, 1, None, 0),
                                               wait_ns(deadline.left), _holdfast.new_agent())
                 if (yield from self._is_answered(lock)):
@@ -89,7 +89,7 @@ class Turn:
             yield from cleanup(self._request.settled, raised)
 
     def _lock_in_use(self) -> Steps[str]:
-        """The first of the locks whose holder has not stalled."""
+        """Returns the name of the first lock whose holder has not stalled."""
         lock, lookouts = self._first_lock, self._session._lookouts
         for number in itertools.count(2):
             lookout = lookouts.get(lock)
@@ -102,7 +102,7 @@ class Turn:
         return lock
 
     def _is_answered(self, lock: str) -> Steps[bool]:
-        """Waits for the cell's answer. False: the holder has stalled."""
+        """Waits for the response to the acquire. Returns False if the holder has stalled."""
         while not (lookout := self._lookout(lock)).has_stalled:
             pause = min(max(lookout.due - time.monotonic(), _SHORTEST_WAIT), _PATIENCE)
             yield Wait(self._request.answer, wait_ns(pause))
@@ -110,7 +110,7 @@ class Turn:
                 return True
             lookout = self._lookout(lock)
             if not lookout.has_stalled and time.monotonic() >= lookout.due:
-                # A waiter outlasts an outage, as it does at any lock.
+                # Ignore a failed check: a waiter must survive an outage, as with any lock.
                 with contextlib.suppress(Unavailable, Timeout, ResourceExhausted), failures_about():
                     yield from self._look(lock, lookout)
         return False
@@ -122,7 +122,7 @@ class Turn:
         return lookouts.setdefault(lock, Lookout(time.monotonic() + _PATIENCE))
 
     def _look(self, lock: str, lookout: Lookout) -> Steps[None]:
-        lookout.due = time.monotonic() + _LONGEST_PAUSE  # keeps the other waiters from looking too
+        lookout.due = time.monotonic() + _LONGEST_PAUSE  # keeps other waiters from checking too
         token = 0
         if self._has_work is None or (yield from self._has_work()):
             row = yield from answer(self._session._cell._native.describe(lock))
