@@ -11,8 +11,8 @@ from typing import Any
 from holdfast import _holdfast
 
 keys = itertools.count(1)
-# listen(fd, callback) has the loop call back while the descriptor is readable, and returns what
-# ends that.
+# listen(fd, callback) makes the loop call `callback` while the descriptor is readable, and returns
+# a function that stops listening.
 Listen = Callable[[int, Callable[[], None]], Callable[[], object]]
 
 
@@ -39,16 +39,16 @@ class Waiters:
                 wake()
 
 
-# A hub has them only while somebody waits: gevent's would never end with a listener.
+# A hub has an entry only while it has waiters, because a listener keeps gevent's hub from exiting.
 _by_loop: dict[object, Waiters] = {}
 
 
 @contextlib.contextmanager
 def waking(loop: object, listen: Listen, pending: _holdfast.Pending[Any],
            wake: Callable[[], object], *, wake_in_child: bool) -> Iterator[None]:
-    """In its body the loop calls `wake` when `pending` is done.
+    """Within this context, the loop calls `wake` when `pending` is done.
 
-    `wake_in_child`: the loop goes on in a forked child, where the answer never comes.
+    `wake_in_child` also wakes the waiter in a forked child, where the response would never arrive.
     """
     key = next(keys)
     waiters = _by_loop.get(loop)

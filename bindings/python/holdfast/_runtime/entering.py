@@ -1,4 +1,4 @@
-"""An __enter__ that a signal can't part from its __exit__."""
+"""Builds an __enter__ that is undone if a signal handler raises before the `with` block starts."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ R = TypeVar("R")
 
 def entering(enter: Callable[[S, list[Any]], R],
              undo: Callable[[S, list[Any]], None]) -> Callable[[S], R]:
-    """As guarded(). But Python 3.14 runs a signal's handler after an __enter__ that is written in
-    C, before the `with` would call __exit__. After one that is written in Python, it doesn't."""
+    """Like guarded(). Python 3.14 may run a signal handler after an __enter__ written in C, before
+    __exit__ is guaranteed to run. It doesn't after one written in Python, so that is used there."""
     def undo_call(call: tuple[S, list[Any]], note: list[Any]) -> None:
         undo(*call)
 

@@ -1,4 +1,4 @@
-"""Closing the cells of a process that ends, so that others can have its locks at once."""
+"""Closes a process's cells when it exits, so that its locks are released immediately."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Cell(Protocol):
     def _close_now(self, *, flush_log: bool = True) -> None: ...
 
 
-# multiprocessing runs the finalizers of a higher priority first, and they may still use a cell.
+# The cells are closed last, because multiprocessing's other finalizers may still use them.
 _LAST_PRIORITY = -1_000_000
 
 _open_cells: weakref.WeakSet[Cell] = weakref.WeakSet()
@@ -49,7 +49,7 @@ def open_cells() -> list[Any]:
 
 @atexit.register
 def _close_all() -> None:
-    """Also, no thread of ours outlives the interpreter."""
+    """Closes every cell, which also ensures that none of our threads outlives the interpreter."""
     for cell in list(_open_cells):
         if not cell._foreign:
             cell._close_now(flush_log=False)
@@ -57,7 +57,7 @@ def _close_all() -> None:
 
 
 def _add_finalizer() -> None:
-    """A worker that multiprocessing has forked ends by os._exit(), without atexit."""
+    """Registers a finalizer in a forked multiprocessing worker, which exits without atexit."""
     global _finalizer
     multiprocessing = sys.modules["multiprocessing"]
     method = multiprocessing.get_start_method(allow_none=True)
@@ -69,7 +69,7 @@ def _add_finalizer() -> None:
 
 
 def _close_after_threads() -> None:
-    """A worker waits for its threads only after its finalizers, and they may work under a lock."""
+    """Closes the cells after the worker's other threads have exited, as they may hold locks."""
     def join_and_close() -> None:
         while others := _other_threads():
             others[0].join()
@@ -82,7 +82,7 @@ def _close_after_threads() -> None:
 
 
 def _other_threads() -> list[threading.Thread]:
-    """Those that keep the process alive."""
+    """Returns the other non-daemon threads, which keep the process alive."""
     return [thread for thread in threading.enumerate()
             if not thread.daemon and thread is not threading.current_thread() and thread.is_alive()]
 

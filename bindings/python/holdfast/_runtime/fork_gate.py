@@ -2,8 +2,9 @@
 
 The child would inherit the handler's locks, such as that of a file's buffer, and hang on them.
 
-Each side announces itself and then polls for the other, and a fork has priority. A mutex would not
-do: a backlog of records could starve a fork, and both log handlers and signal handlers may fork.
+A fork and a handling thread each register themselves and then poll for the other, and a fork has
+priority. A mutex would not work: a backlog of records could starve a fork, and both log handlers
+and signal handlers may fork.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def install() -> None:
 
 @contextlib.contextmanager
 def between_forks() -> Iterator[None]:
-    """Waits for the forks in progress, and makes new ones wait for the body."""
+    """Waits for the forks in progress, and makes new ones wait until the block ends."""
     thread = threading.get_native_id()
     _handling.add(thread)
     while _forks:

@@ -1,4 +1,4 @@
-"""gevent and eventlet: a greenlet waits in the hub, and the others of its thread go on.
+"""Support for gevent and eventlet: a greenlet waits in the hub, so that the others can run.
 
 The package depends on neither. A program that hasn't imported them has no hub.
 """
@@ -22,14 +22,14 @@ _POLL_INTERVAL_NS = 1_000_000
 
 
 def hub() -> Any:
-    """gevent's hub that the caller may switch to, or None."""
+    """Returns this thread's gevent hub, or None if there is none or the caller is the hub."""
     find = getattr(sys.modules.get("gevent._hub_local"), "get_hub_if_exists", None)
     found = None if find is None else find()
     return None if found is None or found is this_greenlet() else found
 
 
 def _eventlet_hub() -> Any:
-    """eventlet's hub that the caller may switch to, or None. It counts only with green threads."""
+    """Like hub(), for eventlet. Also returns None unless threading is monkey-patched."""
     hubs = sys.modules.get("eventlet.hubs")
     found = getattr(getattr(hubs, "_threadlocal", None), "hub", None)
     if found is None or not sys.modules["eventlet.patcher"].is_monkey_patched("thread"):
@@ -46,8 +46,8 @@ def this_greenlet() -> Any:
 
 
 def thread_or_greenlet(work: Callable[[], None], name: str) -> Any:
-    """A daemon that is not started yet. Where gevent has patched threading, a thread is a greenlet
-    and lives on in a forked child, but can't end there without an error."""
+    """Returns an unstarted daemon thread, or a greenlet if gevent has patched threading. A patched
+    thread would survive in a forked child, but can't exit there without an error."""
     if _is_patched_by_gevent():
         return sys.modules["gevent"].Greenlet(work)
     return threading.Thread(target=work, name=name, daemon=True)
@@ -59,7 +59,7 @@ def _is_patched_by_gevent() -> bool:
 
 
 def is_patched() -> bool:
-    """gevent or eventlet has replaced threads and their locks with green ones."""
+    """Whether gevent or eventlet has replaced threads and their locks with green ones."""
     patcher = sys.modules.get("eventlet.patcher")
     return _is_patched_by_gevent() or (patcher is not None and patcher.is_monkey_patched("thread"))
 
@@ -70,12 +70,12 @@ def pause_thread() -> None:
 
 
 def spawn(work: Callable[[], None]) -> None:
-    """Starts a greenlet. Only if is_patched()."""
+    """Starts a greenlet. Call it only if is_patched()."""
     sys.modules["gevent" if _is_patched_by_gevent() else "eventlet"].spawn(work)
 
 
 def wait_in_background(pending: _holdfast.Pending[T]) -> T:
-    """For a greenlet of spawn() that waits all the time. It doesn't keep gevent's hub running."""
+    """Waits in a long-lived greenlet from spawn(), without keeping gevent's hub from exiting."""
     if not _is_patched_by_gevent():
         _wait_under_eventlet(pending, None)
     elif not pending.done:
@@ -88,7 +88,7 @@ def wait_in_background(pending: _holdfast.Pending[T]) -> T:
 
 
 def wait(pending: _holdfast.Pending[Any], timeout_ns: int | None) -> bool:
-    """False: there is no hub to wait in."""
+    """Waits in gevent's or eventlet's hub. Returns False immediately if there is no hub."""
     if "greenlet" not in sys.modules:
         return False
     own = hub()
@@ -120,7 +120,7 @@ def _wait_under_eventlet(pending: _holdfast.Pending[Any], timeout_ns: int | None
 
 
 def aside(call: Callable[[], T]) -> T:
-    """Makes a call that blocks. Under gevent a thread makes it, and the other greenlets go on."""
+    """Makes a blocking call. Under gevent it runs in a thread, so that other greenlets continue."""
     own = hub()
     if own is None:
         return call()

@@ -1,6 +1,6 @@
 """Passes a cell's log records to the logger `holdfast.client`.
 
-A thread of its own does that, so a handler that blocks delays no loss notification. Where gevent or
+A dedicated thread does this, so that a blocked handler delays no loss notification. If gevent or
 eventlet has patched threading, a greenlet does it, because the handlers' locks are then green too.
 """
 
@@ -22,10 +22,10 @@ from holdfast._runtime.process import ProcessBound, host_allows_threads
 _logger = logging.getLogger("holdfast.client")
 _logger.addHandler(logging.NullHandler())
 
-# How long a blocked handler may delay close(), and then the program's exit.
+# The longest that a blocked handler may delay each of close() and the program's exit.
 _FLUSH_WAIT_NS = 250_000_000
 
-_closing: set[_Reader] = set()  # of closed cells; they may still have records
+_closing: set[_Reader] = set()  # readers of closed cells that may still have records
 
 
 class Log:
@@ -39,7 +39,7 @@ class Log:
     def start(self) -> None:
         """Called at the first request, so that a program that only connects has no thread."""
         if not green.is_patched() and not host_allows_threads():
-            return  # the next request checks again: without a master, this process becomes a worker
+            return  # check again next time: a uWSGI process without a master becomes a worker
         reader = _GreenReader() if green.is_patched() else _ThreadReader()
         if self._readers.setdefault(None, reader) is not reader:
             return
@@ -102,7 +102,7 @@ class _Reader(ProcessBound):
         raise NotImplementedError
 
     def flush(self, timeout_ns: int) -> bool:
-        """After the records are closed. False: a handler is still running."""
+        """Flushes the records after close. Returns False if a handler is still running."""
         raise NotImplementedError
 
     def _take(self) -> list[tuple[int, str]]:
@@ -110,17 +110,17 @@ class _Reader(ProcessBound):
 
 
 class _ThreadReader(_Reader):
-    """It waits on a thread that `threading` doesn't list, since programs may join all that it does.
+    """Waits on a thread that `threading` doesn't list, since programs may join all listed ones.
 
-    `logging` would add such a thread to the list for good. So each batch of records is handled on a
-    short-lived ordinary thread.
+    Calling `logging` on that thread would add it to the list permanently. So each batch of records
+    is handled on a short-lived ordinary thread.
     """
 
     def start(self) -> None:
         fork_gate.install()
         run = self._run
         self.threads.add(run)
-        # The thread inherits the mask. It must not take a signal that the program blocks later.
+        # The thread inherits this mask, so that it never receives the program's signals.
         before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
         try:
             signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
@@ -154,14 +154,14 @@ class _GreenReader(_Reader):
         green.spawn(self._run)
 
     def flush(self, timeout_ns: int) -> bool:
-        """In the caller: a switch to the hub would also resume greenlets that have lost locks."""
+        """Runs in the caller, as a switch to the hub could resume greenlets that lost locks."""
         if self._is_handling:
             return False
         _handle(self._take())
         return True
 
     def _run(self) -> None:
-        # Forked: a child has its parent's greenlets. ResourceExhausted: no descriptor is left.
+        # Exits on Forked, in a child that inherited this greenlet, or if no descriptor is left.
         with contextlib.suppress(Error), failures_about():
             while green.wait_in_background(self.records.ready()):
                 self._is_handling = True
@@ -196,6 +196,6 @@ def _handle_between_forks(batch: list[tuple[int, str]]) -> None:
 
 def _handle(batch: list[tuple[int, str]]) -> None:
     for level, text in batch:
-        # A handler reports its own errors. One that raises must not end the log.
+        # Handlers report their own errors. One that raises must not stop the reader.
         with contextlib.suppress(Exception):
             _logger.log(level, "%s", text)

@@ -1,7 +1,7 @@
-"""Reaches the TCP connections of a daemon that this process started, for LocalCell to break them.
+"""Gives LocalCell access to the TCP connections of its daemons, so that it can break them.
 
 A proxy in front of each node could do the same, but it would slow down every request, and a dead
-node would still seem to take connections.
+node would still seem to accept connections.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ import socket
 
 Address = tuple[str, int]
 
-# System calls. Python has no function for the second, and some builds none for the first.
+# System call numbers. Python has no wrapper for pidfd_getfd, and some builds none for pidfd_open.
 _PIDFD_OPEN = 434
 _PIDFD_GETFD = 438
 
 
 def connections_of(pid: int, copies: contextlib.ExitStack) -> dict[tuple[Address, Address], int]:
-    """Copies of that process's descriptors, by local and remote address. `copies` closes them.
+    """Duplicates a process's sockets, keyed by local and remote address. `copies` closes them.
 
-    OSError: the kernel doesn't let this process have them.
+    Raises OSError if the kernel denies this process access to them.
     """
     found = {}
     for name in os.listdir(f"/proc/{pid}/fd"):
@@ -36,14 +36,14 @@ def connections_of(pid: int, copies: contextlib.ExitStack) -> dict[tuple[Address
 
 
 def hang_up(fd: int) -> None:
-    """Both ends see the connection closed. Their descriptors stay theirs to close."""
+    """Shuts the connection down for both ends, without closing their descriptors."""
     ctypes.CDLL(None).shutdown(fd, socket.SHUT_RDWR)
 
 
 def _copy(pid: int, fd: int) -> int | None:
-    """None: it is no socket, or it was closed meanwhile."""
+    """Duplicates a process's descriptor. Returns None if it is not a socket, or was closed."""
     try:
-        # Closing the copy of a file would end this process's POSIX locks on that file.
+        # Skip files: closing the duplicate would release this process's POSIX locks on the file.
         if not os.readlink(f"/proc/{pid}/fd/{fd}").startswith("socket:"):
             return None
         return os.dup(fd) if pid == os.getpid() else _take(pid, fd)
@@ -69,7 +69,7 @@ def _system_call(name: str, *words: int) -> int:
 
 
 def _ends(fd: int) -> tuple[Address, Address] | None:
-    """None: it is no connection over IPv4."""
+    """Returns the local and remote address, or None if this is not an IPv4 connection."""
     try:
         # Marked as non-blocking, or socket.setdefaulttimeout() would change the shared descriptor.
         wrapper = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK, fileno=fd)

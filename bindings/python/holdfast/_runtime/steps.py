@@ -21,13 +21,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 P = ParamSpec("P")
 
-# How long an interrupted call waits for the cell to confirm its cleanup. The cleanup goes on after
-# that, but Ctrl-C must also work while the cell is away.
+# How long an interrupted call waits for the cell to confirm its cleanup, which then continues in
+# the background. The limit lets Ctrl-C work while the cell is unreachable.
 _CLEANUP_NS = 3_000_000_000
 
 
 class Wait(NamedTuple):
-    """Until `pending` is done, or the time is up."""
+    """Asks the driver to wait until `pending` is done or the timeout expires."""
 
     pending: Pending[Any]
     timeout_ns: int | None = None
@@ -37,7 +37,7 @@ Steps = Generator[Wait, None, T]
 
 
 def answer(pending: Pending[T]) -> Steps[T]:
-    """The result. It is dropped if the wait is interrupted."""
+    """Waits for the result and returns it. The result is discarded if the wait is interrupted."""
     try:
         yield Wait(pending)
         return pending.result()
@@ -47,7 +47,7 @@ def answer(pending: Pending[T]) -> Steps[T]:
 
 
 def confirmed(pending: Pending[T]) -> Steps[T]:
-    """Waits for a release or a close, and goes on waiting for a while if it is interrupted."""
+    """Waits for a release or a close. If interrupted, it waits a limited time before raising."""
     try:
         yield Wait(pending)
     except BaseException as raised:
@@ -57,30 +57,30 @@ def confirmed(pending: Pending[T]) -> Steps[T]:
 
 
 def is_stop(raised: BaseException | None) -> bool:
-    """Ctrl-C, sys.exit(), a cancellation and the like. They don't wait for the end of an outage."""
+    """Whether it is a request to stop, such as Ctrl-C, which must not wait out an outage."""
     return not isinstance(raised, Exception | None)
 
 
 def is_stopping() -> bool:
-    """The caller runs in the `finally` or `except` of a stop."""
+    """Whether the caller is in a `finally` or `except` block for an exception of is_stop()."""
     return is_stop(sys.exception())
 
 
 def confirmed_soon(pending: Pending[None]) -> Steps[None]:
-    """As confirmed(), for a caller that stops. After a while, the work goes on without it."""
+    """Like confirmed(), but waits only a limited time. The operation continues after that."""
     yield Wait(pending, _CLEANUP_NS)
     if pending.done:
         pending.result()
 
 
 def cleanup(pending: Pending[Any], raised: BaseException | None) -> Steps[None]:
-    """Waits for what cleans up after `raised`."""
-    if not isinstance(raised, GeneratorExit):  # then there is no driver any more
+    """Waits a limited time for the cleanup that follows the exception `raised`."""
+    if not isinstance(raised, GeneratorExit):  # a generator that is closing can't yield
         yield Wait(pending, _CLEANUP_NS)
 
 
 def run(steps: Steps[T]) -> T:
-    """Takes the steps in the calling thread. Other greenlets run while it waits."""
+    """Runs the steps in the calling thread. Other greenlets run while it waits."""
     raised: BaseException | None = None
     while True:
         try:
@@ -93,19 +93,19 @@ def run(steps: Steps[T]) -> T:
             result: T = end.value
             return result
         except BaseException as error:
-            if cast(Any, steps).gi_frame is None:  # the steps are over
+            if cast(Any, steps).gi_frame is None:  # the generator has finished
                 raised = None  # or the exception and this frame would keep each other alive
                 raise
             raised = error
 
 
 def blocking(call: Callable[P, Steps[T]]) -> Callable[P, T]:
-    """Makes an ordinary method of a generator. holdfast.aio finds the generator in __wrapped__."""
+    """Turns a generator into a blocking method. holdfast.aio finds the generator in __wrapped__."""
     @functools.wraps(call)
     def method(*args: P.args, **kwargs: P.kwargs) -> T:
         return run(call(*args, **kwargs))
 
-    # help() shall show what the caller gets.
+    # Make help() show the return type as T instead of Steps[T].
     signature = inspect.signature(call)
     returns = signature.return_annotation.removeprefix("Steps[").removesuffix("]")
     vars(method)["__signature__"] = signature.replace(return_annotation=returns)
@@ -113,6 +113,6 @@ def blocking(call: Callable[P, Steps[T]]) -> Callable[P, T]:
 
 
 def steps_of(method: Callable[P, T]) -> Callable[P, Steps[T]]:
-    """The generator behind a @blocking method, taken from its class."""
+    """Returns the generator function behind an unbound @blocking method."""
     steps: Callable[P, Steps[T]] = inspect.unwrap(method)
     return steps

@@ -1,4 +1,4 @@
-"""How a client proves its name, and as whom the cell takes it."""
+"""A client's TLS settings, and the identity that the cell has authenticated."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from dataclasses import dataclass
 from holdfast import _holdfast
 from holdfast._runtime.values import make
 
-# PEM, its body alone, or all of it in base64.
+# Matches a private key's contents: PEM text, its body alone, or base64-encoded PEM.
 _KEY_TEXT = r"PRIVATE KEY|(?=MI|MH|MC4C|MEcC|LS0t)[A-Za-z0-9+/=\s]{64}"
 
 
 @dataclass(frozen=True)
 class TLS:
-    """Files in PEM form, as `lockctl cert` makes them. They are read again when they change.
+    """Paths of PEM files, such as `lockctl cert` creates. They are reloaded when they change.
 
-    `cacert` is the cell's CA. Without `cert` and `key` the client's name is "*". A key that
-    everybody may read is refused, unless `key_may_be_readable` is true.
+    `cacert` is the cell's CA certificate. Without `cert` and `key`, the client's identity is "*". A
+    world-readable key is rejected, unless `key_may_be_readable` is true.
     """
 
     cacert: str | os.PathLike[str]
@@ -27,7 +27,7 @@ class TLS:
     key_may_be_readable: bool = False
 
     def __repr__(self) -> str:
-        # A key's text, given in place of its file, must not end up in a log.
+        # Keep a private key out of logs if its contents were passed instead of its path.
         cacert, cert, key = ("(the text of a key)" if re.search(_KEY_TEXT, str(each)) else each
                              for each in (self.cacert, self.cert, self.key))
         return (f"TLS(cacert={cacert!r}, cert={cert!r}, key={key!r}, "
@@ -36,19 +36,19 @@ class TLS:
 
 @dataclass(frozen=True)
 class Identity:
-    """As whom the cell takes a client's calls."""
+    """A client's identity, as authenticated by the cell."""
 
-    name: str  # "alice", "unix:alice", or "*" without a proof
+    name: str  # "alice", "unix:alice", or "*" if unauthenticated
     groups: tuple[str, ...]  # "@billing", "@unix:ops"
-    via: str  # what proves the name: "tls", "unix" or "none"
-    certificate: str | None  # "cert:" and its SHA-256
-    expires_at: float | None  # when it or its CA ends, as time.time() counts
-    expired: bool  # the client may renew and release, and gets nothing new
+    via: str  # how the client authenticated: "tls", "unix" or "none"
+    certificate: str | None  # "cert:" and the certificate's SHA-256
+    expires_at: float | None  # when the certificate or its CA expires, as in time.time()
+    expired: bool  # if so, the client may renew and release, but gets nothing new
     local_admin: bool  # root or the daemon's user, on a unix socket
 
 
 def file_names(tls: TLS | None) -> tuple[bytes, bytes, bytes]:
-    """As the extension takes them: empty where the environment and client.toml may say."""
+    """Returns the three paths. An empty one defaults to the environment or client.toml."""
     if tls is None:
         return b"", b"", b""
     if not isinstance(tls, TLS):
