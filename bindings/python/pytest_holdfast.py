@@ -60,7 +60,7 @@ class _SharedCell:
 
 
 def _shared_cell(config: pytest.Config) -> _SharedCell | None:
-    """None without holdfast_cell_at_start."""
+    """Returns the shared cell, or None if holdfast_cell_at_start is not set."""
     shared: _SharedCell | None = config.pluginmanager.get_plugin(_AT_START)
     return shared
 
@@ -79,7 +79,7 @@ def _start_shared_cell(config: pytest.Config) -> None:
     config.add_cleanup(shared.local.close)
     config.pluginmanager.register(shared, _AT_START)
 
-    for cell in open_cells():  # those of other plugins
+    for cell in open_cells():  # cells that other plugins have opened
         shared.check_connection(cell)
     connect_hooks.append(shared.check_connection)
     config.add_cleanup(lambda: connect_hooks.remove(shared.check_connection))
@@ -89,8 +89,8 @@ def _start_cell(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) ->
     """Starts a cell, and points the environment at it."""
     from holdfast.testing import LocalCell
 
-    # These belong to the real cell. They become empty, because load_dotenv() would set a missing
-    # variable again. Programs may take "" for a path, so by default an unset one stays unset.
+    # Clear the real cell's TLS settings. Use "", because load_dotenv() would set a missing variable
+    # again. Programs may mistake "" for a path, so by default an unset variable stays unset.
     for name in "HOLDFAST_CACERT", "HOLDFAST_CERT", "HOLDFAST_KEY":
         if name in os.environ or config.getini(_AT_START):
             patch.setenv(name, "")
@@ -121,14 +121,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini(_AT_START, "start one Holdfast cell before any test is imported", type="bool")
 
 
-@pytest.hookimpl(hookwrapper=True)  # so also before the plug-ins that import the program
+@pytest.hookimpl(hookwrapper=True)  # runs before the plugins that import the program
 def pytest_load_initial_conftests(early_config: pytest.Config) -> Iterator[None]:
     pytest_configure(early_config)
     yield
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """If a conftest.py loads this module, it is too late for the hook above."""
+    """Also starts the cell if a conftest.py loads this plugin, too late for the hook above."""
     if config.getini(_AT_START) and _shared_cell(config) is None:
         _start_shared_cell(config)
 
@@ -148,7 +148,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
 @pytest.fixture
 def holdfast_cell(request: pytest.FixtureRequest,
                   monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalCell]:
-    """A LocalCell of one node in $HOLDFAST_ENDPOINTS: that of holdfast_cell_at_start, or new."""
+    """A one-node LocalCell in $HOLDFAST_ENDPOINTS: new, or that of holdfast_cell_at_start."""
     shared = _shared_cell(request.config)
     if shared is None:
         with _start_cell_for_test(1, request, monkeypatch) as local:

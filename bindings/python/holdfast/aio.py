@@ -7,11 +7,11 @@
     async with ledger as grant:
         await storage.put(key, value, token=grant.token)
 
-Everything that talks to the cell is awaited; `held`, `token`, `deadline` and `remaining` are not.
-A wait needs no thread. A task may be cancelled at any `await`: its wait leaves the queue, a grant
-that came meanwhile is given back, and a release that has begun is finished. The agent that holds
-and waits is the task. Exceptions and values are those of `holdfast`; help(holdfast) has the details
-of every method.
+Every call that contacts the cell is awaited; `held`, `token`, `deadline` and `remaining` are not.
+Waiting needs no thread. A task may be cancelled at any `await`: its wait leaves the queue, a grant
+that arrived meanwhile is released, and a release that has started is completed. Grants and waits
+belong to the task. Exceptions and value types are those of `holdfast`, and help(holdfast) documents
+every method.
 """
 
 from __future__ import annotations
@@ -41,17 +41,17 @@ __all__ = ["Barrier", "Cell", "Counter", "DoubleBarrier", "Election", "Grant", "
 
 def connect(endpoints: str | Iterable[str] | None = None, *, timeout: Duration = 5.0,
             tls: holdfast.TLS | None = None) -> Cell:
-    """A connection, as holdfast.connect(). Use it in `async with`, or await its close()."""
+    """Like holdfast.connect(). Use the result in `async with`, or await its close()."""
     return Cell(holdfast.connect(endpoints, timeout=timeout, tls=tls))
 
 
 class Cell(Facade[holdfast.Cell]):
-    """Made by connect(), as holdfast.Cell."""
+    """Created by connect(). See holdfast.Cell."""
 
     def lock(self, name: str, mode: Mode = "exclusive", timeout: Duration | None = None,
              reentrant: bool = False, reason: str | None = None, max_hold: Duration | None = None,
              ttl: Duration = 10.0) -> Lock:
-        """A lock object for the life of the program. It can be made before a loop runs."""
+        """Returns a lock object that lasts for the life of the program. Needs no running loop."""
         return Lock(self._inner.lock(name, mode, timeout, reentrant, reason, max_hold, ttl))
 
     def shared_lock(self, name: str, timeout: Duration | None = None, reentrant: bool = False,
@@ -72,10 +72,10 @@ class Cell(Facade[holdfast.Cell]):
                 lease: str | None = None, renew: bool = True, ride_out: Duration = 0.0,
                 on_suspended: Callable[[], object] | None = None,
                 on_resumed: Callable[[], object] | None = None) -> _Opening:
-        """Opens a session, in `async with` or by `await`.
+        """Opens a session. Await the result, or use it in `async with`.
 
-        The callbacks run in the event loop, and may be coroutine functions. If this loop has ended,
-        a later one makes the call.
+        The callbacks run in the event loop, and may be coroutine functions. If that loop has
+        stopped, they run in a later one.
         """
         async def opening() -> Session:
             return Session(await drive(steps_of(holdfast.Cell.session)(
@@ -95,7 +95,7 @@ class Cell(Facade[holdfast.Cell]):
         await lead(self._inner._candidate(name, value, ttl), work)
 
     def watch(self, prefix: str = "", from_revision: int | None = None) -> Watch:
-        """The events of locks and keys whose names begin with `prefix`, for `async for`."""
+        """Watches the locks and keys whose names begin with `prefix`. Use it in `async for`."""
         cell = self._inner
         return Watch(cell._begin_watch(prefix, from_revision),
                      lambda native: holdfast.Watch(cell, native))
@@ -103,7 +103,7 @@ class Cell(Facade[holdfast.Cell]):
     async def put(self, key: str, value: Bytes, *, lease: Session | str | None = None,
                   guard: Compare | Grant | None = None,
                   sequential: bool = False) -> holdfast.KeyValue:
-        """Sets the key, and returns it as it is now."""
+        """Sets the key, and returns its new state."""
         return await drive(steps_of(holdfast.Cell.put)(
             self._inner, key, value, lease=lease.lease if isinstance(lease, Session) else lease,
             guard=guard.guard() if isinstance(guard, Grant) else guard, sequential=sequential))
@@ -131,7 +131,7 @@ class Cell(Facade[holdfast.Cell]):
     quotas = awaited(holdfast.Cell.quotas)
 
     async def close(self) -> None:
-        """Closes all sessions and the connection. Twice is fine."""
+        """Closes all sessions and the connection. It is idempotent."""
         await drive(self._inner._close_aside())
 
     def __await__(self) -> Generator[Any, None, Cell]:
@@ -148,7 +148,7 @@ class Cell(Facade[holdfast.Cell]):
 
 
 class Session(Facade[holdfast.Session]):
-    """Made by Cell.session(), as holdfast.Session. It is renewed also while the loop is busy."""
+    """Created by Cell.session(). See holdfast.Session. A busy loop doesn't stop renewals."""
 
     @property
     def lease(self) -> str:
@@ -212,7 +212,7 @@ class Session(Facade[holdfast.Session]):
 
     async def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
                           timeout: Duration | None = None) -> tuple[Grant, ...] | None:
-        """All of these locks or none."""
+        """Acquires all of these locks, or none of them."""
         grants = await drive(self._inner._acquire_all(locks, timeout, awaiting_agent()))
         return None if grants is None else tuple(facade_of(grant) for grant in grants)
 
@@ -230,7 +230,7 @@ class Session(Facade[holdfast.Session]):
 
 
 class _Opening(Coroutine[Any, Any, Session]):
-    """A coroutine that gives a session, and that `async with` takes as well."""
+    """A coroutine that returns a session, and that also works in `async with`."""
 
     def __init__(self, opening: Coroutine[Any, Any, Session]) -> None:
         self._opening = opening
@@ -260,7 +260,7 @@ class _Opening(Coroutine[Any, Any, Session]):
         raise TypeError("holdfast.aio.Session doesn't support a plain `with`: use async with")
 
     def __exit__(self, *raised: object) -> None:
-        """Python asks for it before it calls __enter__."""
+        """Never called, but `with` checks that it exists before it calls __enter__."""
 
 
 for _name in __all__:

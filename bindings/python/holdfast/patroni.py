@@ -1,17 +1,17 @@
 """Holdfast as the configuration store (DCS) of Patroni, version 3.0.2 or 4.
 
-Patroni looks for stores only in its own folder, so link this file to patroni/dcs/holdfast.py. Then
-give Patroni's configuration this section:
+Patroni looks for stores only in its own directory, so link this file as patroni/dcs/holdfast.py.
+Then add this section to Patroni's configuration:
 
     holdfast:
       hosts: lock1:7420,lock2:7420,lock3:7420
 
-Patroni's keys are keys of the cell, without the first "/". The leader's key and the members' keys
-end with the lease of their Patroni. Patroni's loop renews it, so it ends `ttl` seconds after that
-loop has ended or begun to hang. The keys `cacert`, `cert` and `key` name the files for TLS.
+Patroni's keys are stored in the cell without their leading "/". The leader key and the member keys
+are attached to their Patroni's lease. Patroni's loop renews it, so it expires `ttl` seconds after
+that loop exits or hangs. The settings `cacert`, `cert` and `key` name the files for TLS.
 
-With `drop_on_disconnect: true` that lease ends 1.5 s after Patroni has died, and not after `ttl`.
-That is safe only if PostgreSQL stops first. So the option needs `data_dir`, PostgreSQL's data
+With `drop_on_disconnect: true`, the lease expires 1.5 s after Patroni dies, instead of after `ttl`.
+That is safe only if PostgreSQL stops first. So the option requires `data_dir`, PostgreSQL's data
 directory: a guard process stops a primary there when Patroni dies or loses its lease.
 """
 
@@ -44,11 +44,12 @@ __all__ = ["Holdfast", "HoldfastError"]
 
 _log = logging.getLogger(__name__)
 
-# Seconds that the guard has to stop PostgreSQL before the lease ends, as after a closed connection.
+# Seconds that the guard gets to stop PostgreSQL before the lease is closed, as after a disconnect.
 _TIME_TO_STOP = 1.5
 
-# $0 is the data directory. The input ends with Patroni. Only builtins: stopping must be quick.
-# SIGQUIT is PostgreSQL's immediate shutdown. A pid file may be stale, so the directory is checked.
+# The guard's script. $0 is the data directory, and stdin closes when Patroni exits. It uses only
+# builtins, to be fast. SIGQUIT is PostgreSQL's immediate shutdown. The pid file may be stale, so
+# the process's working directory is checked.
 _GUARD = """
 trap "" HUP INT TERM
 stop() {
@@ -61,20 +62,20 @@ done
 stop
 """
 
-# Kept here, so that no lease is closed because Python frees its store.
+# Keeps the sessions referenced, so that garbage-collecting a store doesn't close its lease.
 _sessions: set[holdfast.Session] = set()
 
 
-@atexit.register  # after the package's handler, which closes all sessions, and so it runs first
+@atexit.register  # runs before the package's handler, which would close all sessions
 def _leave_leases_to_expire() -> None:
-    """Patroni deletes the leader's key itself if that is safe. It counts on the rest for `ttl`."""
+    """Patroni deletes the leader key itself if that is safe. Remaining keys must last `ttl`."""
     for session in list(_sessions):
-        with contextlib.suppress(holdfast.Error):  # it is over, or a forked child exits
+        with contextlib.suppress(holdfast.Error):  # the session is over, or this is a forked child
             session._detach()
 
 
 class HoldfastError(DCSError):  # type: ignore[misc]
-    """The cell could not be asked. A primary that gets this demotes itself."""
+    """A request to the cell failed. A primary that gets this error demotes itself."""
 
 
 class _Guard:
@@ -93,7 +94,7 @@ class _Guard:
         self._process = self._start()
 
     def check_may_lead(self) -> None:
-        """Where Patroni's own setting is unknown, the directory must at least be PostgreSQL's."""
+        """If Patroni's data_dir couldn't be read, checks that ours at least has PostgreSQL data."""
         if not self._is_confirmed and not any(os.path.exists(os.path.join(self._data_dir, name))
                                               for name in ("PG_VERSION", "postmaster.pid")):
             raise PatroniFatalException(
@@ -122,7 +123,7 @@ class _Guard:
 
 
 def _postgresql_data_dir() -> str | None:
-    """Patroni gives a store only the store's own section. Its get_dcs() has the others."""
+    """Reads postgresql.data_dir from get_dcs()'s frame: a store gets only its own section."""
     frame: FrameType | None = sys._getframe()
     while frame is not None:
         if frame.f_code is dcs.get_dcs.__code__:
@@ -165,7 +166,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
         self._session: holdfast.Session | None = None
         self._session_is_outdated = False
         self._retired: list[holdfast.Session] = []
-        # With a guard: the loop's last renewal, and the session that ends because the loop hangs.
+        # Used only with a guard: when the loop last renewed, and the session given up after a hang.
         self._updated_at = time.monotonic()
         self._given_up: holdfast.Session | None = None
         self._guard = None if self._ctl else self._guard_for(config)
@@ -213,7 +214,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
             self._session_is_outdated = True
 
     def _renewed_session(self) -> holdfast.Session:
-        """Only Patroni's loop keeps the lease alive: if PostgreSQL hangs, so does that loop."""
+        """Renews the lease, or opens a new one. Only Patroni's loop does, so a hang expires it."""
         self._updated_at = time.monotonic()
         with self._mutex:
             if self._session is not None and self._session.alive:
@@ -230,7 +231,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
                 if self._session is not None:
                     self._retired.append(self._session)
                 self._session, self._session_is_outdated = new, False
-            # An old lease is closed only after its keys have moved: the primary is still running.
+            # Move an old lease's keys before closing it, because the primary is still running.
             while self._retired:
                 old = self._retired[-1]
                 for path in (self.leader_path, self.member_path):
@@ -241,7 +242,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
             return self._session
 
     def _give_up_when_loop_hangs(self, guard: _Guard) -> None:
-        """With drop_on_disconnect the library must renew, twice a second. This thread ends that."""
+        """Closes the lease if the loop hangs. With a guard, the library would keep renewing."""
         while True:
             time.sleep(0.5)
             session = self._session
@@ -292,7 +293,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
                 groups[int(group)][rest] = each
         return {group: self._cluster_of(keys) for group, keys in groups.items()}
 
-    # Their names in 3.0.2.
+    # Patroni 3.0.2 calls the loaders by these names.
     _cluster_loader = _postgresql_cluster_loader
     _citus_cluster_loader = _mpp_cluster_loader
 
@@ -336,7 +337,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
             self.event.clear()
 
     def _wake_on_changes(self) -> None:
-        """So a replica runs for the leader at once, and not after `loop_wait`."""
+        """Wakes Patroni's loop, so that a replica can take over without waiting `loop_wait`."""
         urgent = {_key(path) for path in (self.leader_path, self.config_path, self.failover_path)}
         while True:
             with (contextlib.suppress(holdfast.Error),
@@ -350,7 +351,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
 
     def _put(self, path: str, value: bytes | str, revision: int | None = None,
              session: holdfast.Session | None = None) -> int:
-        """The key's new revision; 0: it didn't have `revision`, which is 0 for an absent key."""
+        """Returns the key's new revision, or 0 if it wasn't at `revision` (0 means absent)."""
         key = _key(path)
         done = self._cell.txn([] if revision is None else [("revision", key, "==", revision)],
                               [("put", key, value, session)])
@@ -358,7 +359,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
         return written.revision if isinstance(written, holdfast.KeyValue) else 0
 
     def _write(self, path: str, value: str, revision: int | None = None) -> int:
-        """As _put(), and 0 also if the cell could not be asked: Patroni tries again later."""
+        """Like _put(), but also returns 0 if the request fails. Patroni retries later."""
         try:
             return self._put(path, value, revision)
         except holdfast.Error as error:
@@ -397,7 +398,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
         return self._lead(create=False)
 
     def _lead(self, create: bool) -> bool:
-        """True: the leader's key names this member, under a lease that was renewed just now."""
+        """Returns True if the leader key names this member, under a lease that was just renewed."""
         if self._guard is not None:
             self._guard.check_may_lead()
         try:
@@ -411,7 +412,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
                                  session):
                     return False
             self._set_primary(True)
-            # The guard has ignored a loss that came before it was told.
+            # Check again, because the guard ignores a loss that comes before _set_primary().
             return session.alive and session is not self._given_up
         except holdfast.LeaseLost:
             return False

@@ -1,4 +1,4 @@
-"""Real daemons for the tests of programs that use Holdfast.
+"""Runs real Holdfast daemons for the tests of your program.
 
 >>> from holdfast.testing import LocalCell
 >>> with LocalCell(nodes=1) as local, holdfast.connect(local.endpoints) as cell:
@@ -41,23 +41,23 @@ if TYPE_CHECKING:
 
 __all__ = ["LocalCell"]
 
-_PATIENCE = 60.0  # seconds; test machines can be very busy
+_PATIENCE = 60.0  # seconds; generous, because test machines can be very busy
 _MOST_NODES = 7
-# Leads the daemons' process group. Its input ends with the test process, however that one ends.
-# The kernel then sends SIGHUP to the group if one of the daemons is paused.
+# A script that leads the daemons' process group, and cleans up when its stdin closes, however the
+# test process exits. It ignores the SIGHUP that the kernel then sends if a daemon is paused.
 _CLEANER = 'trap "" HUP; read -r _; rm -rf -- "$0"; kill -KILL 0'
 _CELL_ID = re.compile(r"\bcell[:=\s]+[0-9a-f]{16}\b", re.IGNORECASE)
 
-# HOST:PORT of the nodes of every LocalCell that this process has started, also of closed ones.
+# HOST:PORT of the nodes of every LocalCell that this process has started, including closed ones.
 _local_addresses: set[str] = set()
 
 
 class LocalCell:
     """A cell of daemons on this machine. It has a leader when the constructor returns.
 
-    Nodes are numbered from 1. Each cell has a loopback address and a temporary directory of its
-    own, and ignores the machine's configuration. close(), or the end of `with`, kills the daemons
-    and removes their data. So does the end of this process.
+    Nodes are numbered from 1. Each cell has its own loopback address and temporary directory, and
+    ignores the machine's configuration. The daemons are killed and their data is removed by
+    close(), at the end of a `with` block, or when this process exits.
 
     >>> with LocalCell(nodes=3) as local:
     ...     first = local.wait_leader()
@@ -91,11 +91,11 @@ class LocalCell:
 
     @property
     def endpoints(self) -> str:
-        """The addresses of all nodes, in their order, as holdfast.connect() takes them."""
+        """The addresses of all nodes, in order, as a string for holdfast.connect()."""
         return ",".join(map(self._endpoint, self._addresses))
 
     def leader(self) -> int | None:
-        """The node that leads now; None during an election, and without a majority."""
+        """Returns the leader's node number, or None during an election or without a majority."""
         awake = [node for node in self._addresses if self._runs(node) and node not in self._paused]
         if 2 * len(awake) <= len(self._addresses):
             return None
@@ -106,18 +106,18 @@ class LocalCell:
         return None
 
     def wait_leader(self, timeout: Duration = _PATIENCE) -> int:
-        """Waits until a node leads, and returns it. Unavailable: none did in time."""
+        """Waits for a leader, and returns its node number. Raises Unavailable on timeout."""
         return self._wait(self.leader, "no node leads the cell", in_seconds("timeout", timeout))
 
     def log(self, node: int) -> str:
-        """What this node has logged so far, over all its starts."""
+        """Returns everything that the node has logged, across restarts."""
         self._check(node)
         return (self._directory / f"{node}.log").read_text(errors="replace")
 
     # -- faults ------------------------------------------------------------------------------------
 
     def kill(self, node: int) -> None:
-        """Ends the node with SIGKILL, if it runs. Its data stays."""
+        """Kills the node with SIGKILL, if it is running. Its data is kept."""
         self._check(node)
         self._paused.discard(node)
         if daemon := self._daemons.pop(node, None):
@@ -125,7 +125,7 @@ class LocalCell:
             daemon.wait()
 
     def start(self, node: int) -> None:
-        """Starts the node, unless it runs, and waits until it takes connections."""
+        """Starts the node, unless it is running, and waits until it accepts connections."""
         self._check(node)
         if self._runs(node):
             return
@@ -139,22 +139,22 @@ class LocalCell:
         self._wait(lambda: _listens(self._addresses[node]), f"node {node} is not listening")
 
     def pause(self, node: int) -> None:
-        """Stops the node with SIGSTOP: its connections stay open, and it answers nothing."""
+        """Pauses the node with SIGSTOP. Its connections stay open, but it doesn't respond."""
         daemon = self._running(node)
         daemon.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, daemon.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         self._paused.add(node)
 
     def resume(self, node: int) -> None:
-        """Lets a paused node go on."""
+        """Resumes a paused node."""
         self._running(node).send_signal(signal.SIGCONT)
         self._paused.discard(node)
 
     def drop_connections(self, node: int) -> None:
-        """Breaks the connections of all clients to this node. They may connect again at once.
+        """Breaks all client connections to this node. The clients may reconnect at once.
 
-        That takes the right to trace a child process. Without it, as in Docker by default, this
-        warns and breaks only the connections of the calling process.
+        This needs permission to ptrace a child process. Without it, as in Docker by default, the
+        method warns and breaks only the calling process's connections.
         """
         daemon, address = self._running(node), self._addresses[node]
         with contextlib.ExitStack() as copies:
@@ -174,10 +174,10 @@ class LocalCell:
 
     def expire(self, session: holdfast.Session | holdfast.Grant | aio.Session | aio.Grant | str
                ) -> None:
-        """Expires a lease now, as if its TTL had passed: a session's, a grant's, or one by its id.
+        """Expires a lease now, as if its TTL had passed. Takes a session, a grant or a lease ID.
 
-        All locks under the lease pass on after its lock-delay, and its keys are deleted. Locks from
-        one Cell's lock() share a lease if they have the same `ttl`. The history shows a closed
+        The lease's locks become available after its lock-delay, and its keys are deleted. Locks
+        from one Cell's lock() share a lease if they have the same `ttl`. The history shows a closed
         lease, with this method as the reason.
 
         When this returns, `held` is false for the lease's grants in this process, provided that
@@ -185,24 +185,24 @@ class LocalCell:
         processes learn of the loss at their next renewal.
 
         Does nothing for a lease that no longer exists, or for a grant that is released or lost.
-        NotHeld: the grant reports `held`, but this cell doesn't have it.
+        Raises NotHeld if the grant reports `held`, but this cell doesn't have it.
         """
-        target: Any = getattr(session, "_inner", session)  # of holdfast.aio
+        target: Any = getattr(session, "_inner", session)  # unwraps a holdfast.aio object
         reason = "LocalCell.expire()"
         with holdfast.connect(self.endpoints, timeout=_PATIENCE) as cell:
             if (lease := self._lease_of(target, cell)) is None:
                 return
-            # No lock-delay follows a close, but one follows a forced release.
+            # Release by force first, because that starts the lock-delay and a close doesn't.
             for hold in self._holds_with_delay(cell, lease):
                 with contextlib.suppress(holdfast.NotHeld):
                     cell.force_release(hold.lock, hold.token, reason)
         self._lockctl("lease", "close", lease, "--reason", reason)
         self._notify_holders(lease)
 
-    # -- the end -----------------------------------------------------------------------------------
+    # -- closing -----------------------------------------------------------------------------------
 
     def close(self) -> None:
-        """Kills the daemons and removes their data. Twice is fine; a forked child does nothing."""
+        """Kills the daemons and removes their data. Idempotent, and a no-op in a forked child."""
         if os.getpid() != self._pid or self._cleaner.returncode is not None:
             return
         for node in list(self._daemons):
@@ -252,7 +252,7 @@ class LocalCell:
 
     def _lease_of(self, target: holdfast.Session | holdfast.Grant | str,
                   cell: holdfast.Cell) -> str | None:
-        """None: the grant is released or lost."""
+        """Returns the target's lease ID, or None for a grant that is released or lost."""
         if isinstance(target, str):
             return target
         if isinstance(target, holdfast.Session):
@@ -260,7 +260,7 @@ class LocalCell:
         if not isinstance(target, holdfast.Grant):
             raise TypeError("argument 'session' must be a session, a grant or a lease's id, not "
                             f"{type(target).__name__}")
-        # Two new cells issue the same tokens.
+        # Two new cells issue the same tokens, so ignore a grant from another LocalCell.
         if not self._is_for_another(target._holdings._cell):
             for holder in cell.describe(target.lock).holders:
                 if holder.token == target.token:
@@ -284,12 +284,12 @@ class LocalCell:
                 run(answer(renew()))
 
     def _is_for_another(self, cell: Any) -> bool:
-        """The holdfast.Cell was given the endpoints of another LocalCell."""
+        """Whether the holdfast.Cell was given the endpoints of another LocalCell."""
         return _is_local(cell._endpoints) and _addresses_in(cell._endpoints).isdisjoint(
             map(self._endpoint, self._addresses))
 
     def _holds_with_delay(self, cell: holdfast.Cell, lease: str) -> tuple[holdfast.Hold, ...]:
-        # Only the record has a lease's lock-delay, and it may be a moment behind.
+        # Only state.db has a lease's lock-delay, and it may lag, so retry until the row appears.
         while holds := next((each.holds for each in cell.leases() if each.lease == lease), ()):
             query = f"SELECT lock_delay_ms FROM lease WHERE lease = 0x{lease}"
             if row := self._lockctl("sql", query):
@@ -297,7 +297,7 @@ class LocalCell:
         return ()
 
     def _lockctl(self, *arguments: str) -> str | None:
-        """Its output; None: the lease isn't there."""
+        """Runs lockctl and returns its output, or None if the lease doesn't exist."""
         done = subprocess.run(
             [_program("lockctl", "bindings/cli"), "--endpoints", self.endpoints, "--timeout",
              f"{_PATIENCE:.0f}s", "-o", "json", *arguments],
@@ -311,7 +311,7 @@ class LocalCell:
 
 
 def _is_local(endpoints: str) -> bool:
-    """The endpoints consist of nodes that a LocalCell of this process has started."""
+    """Whether all endpoints are nodes that a LocalCell of this process has started."""
     addresses = _addresses_in(endpoints)
     return bool(addresses) and addresses <= _local_addresses
 
@@ -322,7 +322,7 @@ def _addresses_in(endpoints: str) -> set[str]:
 
 
 def _program(name: str, built_in: str) -> str:
-    """The one that was built or installed with this package, else the one on the PATH."""
+    """Finds a program that was built or installed with this package, or else on the PATH."""
     package = pathlib.Path(__file__).resolve().parent
     in_wheel, in_build, in_prefix = "bin", f"../../../{built_in}", "../../../../bin"
     path = [*(f"{package}/{way}" for way in (in_wheel, in_build, in_prefix)), *os.get_exec_path()]
@@ -333,14 +333,14 @@ def _program(name: str, built_in: str) -> str:
 
 
 def _environment() -> dict[str, str]:
-    """Without the settings that are meant for another cell, or for a service manager."""
+    """Returns the environment without the settings for another cell or for a service manager."""
     return {name: value for name, value in os.environ.items()
             if not name.startswith(("HOLDFAST_", "HOLDFASTD_", "NOTIFY_SOCKET", "WATCHDOG_"))}
 
 
 def _free_addresses(count: int) -> list[tuple[str, int]]:
-    """On a host address that nobody else uses, so a port stays free while its node is down."""
-    # Not `random`: tests seed it, and then two test runs would choose the same.
+    """Picks ports on a random loopback address, so that they stay free while a node is down."""
+    # Avoid `random`: tests seed it, and two test runs would then choose the same address.
     host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
     with contextlib.ExitStack() as stack:
         found = [stack.enter_context(socket.create_server((host, 0))).getsockname()

@@ -46,18 +46,18 @@ Id = Union[bytes, str]
 
 _MOST_PART_CHARACTERS = 200  # a member's key has two parts, and a name at most 512 bytes
 _POLL_EVERY = 0.05  # seconds
-# Since tooz has type hints, it wants ids back as bytes. An older one gets them as they were given.
+# Releases of tooz with type hints expect IDs as bytes. Older ones get them back unchanged.
 _IDS_ARE_BYTES = bool(coordination.CoordinationDriver.get_members.__annotations__)
 
 
 def _part(name: Id) -> str:
-    """Any id as one part of a name. A str and its UTF-8 are the same id."""
+    """Encodes an ID as one component of a name. A str and its UTF-8 bytes are the same ID."""
     if not isinstance(name, (bytes, str)) or not name:
         raise tooz.ToozError(f"an ID must be non-empty bytes or str, not {name!r}")
     part = urllib.parse.quote(name, safe=":@")
     if len(part) <= _MOST_PART_CHARACTERS:
         return part
-    # No quoted id has a "#".
+    # A quoted ID never contains "#", so this can't collide with a short one.
     return f"{part[:100]}#{hashlib.sha256(part.encode()).hexdigest()}"
 
 
@@ -82,19 +82,19 @@ def _seconds(options: dict[str, Any], name: str, default: float) -> float:
 
 
 def _returned(stored: Id) -> Id:
-    """An id as tooz wants it back."""
+    """Converts a stored ID to the type that tooz expects."""
     return stored.encode() if _IDS_ARE_BYTES and isinstance(stored, str) else stored
 
 
 class HoldfastLock(locking.Lock):  # type: ignore[misc]
-    """Made by get_lock(). Beyond tooz's interface, `token` is the fencing token."""
+    """Created by get_lock(). It extends tooz's interface with `token`, the fencing token."""
 
     def __init__(self, driver: HoldfastDriver, name: Id) -> None:
         super().__init__(name)
         self._driver = driver
         self._key = driver._name("locks", name)
         self._mutex = threading.Lock()
-        self._grants: list[tuple[threading.Thread, holdfast.Grant]] = []  # and who got them
+        self._grants: list[tuple[threading.Thread, holdfast.Grant]] = []  # with their acquirers
 
     def acquire(self, blocking: bool | Duration = True, shared: bool = False,
                 timeout: Duration | None = None) -> bool:
@@ -121,14 +121,14 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
                 if grant := lock.acquire(timeout=0 if polls else left):
                     return grant
             except holdfast.Deadlock:
-                # tooz has no such error, and any thread may release a lock: so wait on.
+                # tooz has no deadlock error, and any thread may release a lock, so poll instead.
                 polls = True
             if until is not None and time.monotonic() >= until:
                 return None
             time.sleep(_POLL_EVERY)
 
     def release(self) -> bool:
-        """False: it was not held, or it was lost."""
+        """Releases the lock. Returns False if it was not held, or was lost."""
         with self._mutex:
             if not self._grants:
                 return False
@@ -141,7 +141,7 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         return True
 
     def break_(self) -> bool:
-        """Ends all holds of the lock by force. False: there was none."""
+        """Releases all holds of the lock by force. Returns False if there were none."""
         with _as_tooz_errors():
             cell = self._driver._connection()
             holders = cell.describe(self._key).holders
@@ -151,19 +151,19 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         return bool(holders)
 
     def is_still_owner(self) -> bool:
-        """By the cell's word."""
+        """Asks the cell whether this object still holds the lock."""
         token = self.token
         with _as_tooz_errors():
             return token is not None and self._driver._connection().verify(self._key, token)
 
     @property
     def acquired(self) -> bool:
-        """It is certainly held now, by the local deadline."""
+        """Whether the lock is guaranteed to be held now, according to the local deadline."""
         return self.token is not None
 
     @property
     def token(self) -> int | None:
-        """None: it isn't held."""
+        """The fencing token, or None if the lock isn't held."""
         with self._mutex:
             grant = self._grants[self._own()][1] if self._grants else None
         return grant.token if grant and grant.held else None
@@ -188,7 +188,7 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
     lease, opens a new one and joins the groups again.
     """
 
-    # NON_TIMEOUT_BASED as with ZooKeeper's sessions: a live member needs no heartbeat() to stay.
+    # NON_TIMEOUT_BASED, like the ZooKeeper driver: a live member doesn't need to call heartbeat().
     CHARACTERISTICS = tuple(coordination.Characteristics[name] for name in (
         "DISTRIBUTED_ACROSS_THREADS", "DISTRIBUTED_ACROSS_PROCESSES", "DISTRIBUTED_ACROSS_HOSTS",
         "NON_TIMEOUT_BASED", "LINEARIZABLE", "SEQUENTIAL", "CAUSAL", "SERIALIZABLE"))
@@ -203,8 +203,8 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
         self._mutex = threading.RLock()
         self._cell: holdfast.Cell | None = None
         self._session: holdfast.Session | None = None
-        self._memberships: dict[str, tuple[Id, bytes]] = {}  # by key: the group, the key's value
-        self._leading: dict[str, holdfast.Grant] = {}  # by election
+        self._memberships: dict[str, tuple[Id, bytes]] = {}  # key -> (group ID, value)
+        self._leading: dict[str, holdfast.Grant] = {}  # keyed by election name
 
     # -- the connection ----------------------------------------------------------------------------
 
@@ -226,7 +226,7 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
         if cell is not None:
             with _as_tooz_errors():
                 cell.close()
-        del session  # only now: to free an open session counts as a loss of its locks
+        del session  # after the close, since freeing an open session counts as a loss of its locks
 
     def heartbeat(self) -> float:
         with _as_tooz_errors():
@@ -304,10 +304,10 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
 
     def _put_member(self, session: holdfast.Session, group_id: Id, value: bytes,
                     revision: int) -> bool:
-        """False: the group is gone, or the member's key doesn't have this revision."""
+        """Writes the member's key. False: the group is gone, or the key isn't at `revision`."""
         group = self._name("groups", group_id)
         key = self._name("members", group_id, self._member_id)
-        # Writing the group's key too makes a delete_group() at the same time look again.
+        # Also write the group's key, so that a concurrent delete_group() checks the members again.
         return self._connection().txn(
             [("create", group, ">", 0), ("revision", key, "==", revision)],
             [("put", key, value, session), ("put", group, utils.dumps(group_id))]).succeeded
