@@ -1,6 +1,6 @@
-"""Celery with one beat among many machines, and a task that never overlaps itself.
+"""Runs one Celery beat scheduler among many machines, and a task that never overlaps itself.
 
-Start this on every machine. One beat runs; another takes over when it ends or its machine dies:
+Start this on every machine. One beat runs; another takes over if it exits or its machine dies:
 
     lockctl elect --end-leftovers group beat -- celery -A celery_beat beat
 
@@ -23,5 +23,5 @@ app.conf.beat_schedule = {"report": {"task": "send_report", "schedule": 60.0}}
 @app.task(name="send_report")
 @holdfast.only_one("reports/send")
 def send_report() -> str:
-    """The task's result is None if another worker is at it."""
+    """The task returns None if another worker is already running it."""
     return "the report is sent"

@@ -3,8 +3,8 @@
     python3 django_site.py runserver
     curl -X POST localhost:8000/accounts/7/close
 
-The row keeps the greatest token that has written it. That is a fence in any database: a request
-that stood still for longer than its lease updates nothing.
+The row stores the highest token that has written it. This is a fence that works in any database: a
+request that was paused for longer than its lease updates nothing.
 """
 
 import functools
@@ -36,7 +36,7 @@ class Account(models.Model):
 
 @functools.cache
 def cell() -> holdfast.Cell:
-    """Connects at the first request, so after a server has forked its workers."""
+    """Connects at the first request, which is after the server has forked its workers."""
     return holdfast.connect()
 
 
@@ -45,7 +45,7 @@ def close_month(request: HttpRequest, number: int) -> HttpResponse:
     try:
         with cell().session() as session, session.lock(f"accounts/{number}", timeout=0) as grant:
             account, _ = Account.objects.get_or_create(pk=number)
-            months = account.closed_months + 1  # here would be the long work
+            months = account.closed_months + 1  # the long-running work goes here
             if not Account.objects.filter(pk=number, token__lte=grant.token).update(
                     closed_months=months, token=grant.token):
                 return HttpResponse("a newer request was here\n", status=409)

@@ -4,7 +4,7 @@
     gunicorn --workers 4 --preload --worker-class uvicorn.workers.UvicornWorker fastapi_app:app
     curl -X POST localhost:8000/entries
 
-The lock is made once, at import. It works in forked workers, and after any outage of the cell.
+The lock object is created once, at import. It works in forked workers, and after any outage.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""gunicorn workers, on any number of machines, that share a counter and know of each other.
+"""gunicorn workers, on any number of machines, that share a counter and a list of members.
 
     gunicorn --workers 4 --config python:gunicorn_app gunicorn_app:application
 
@@ -23,7 +23,7 @@ class Worker:
         self._session: holdfast.Session | None = None
 
     def session(self) -> holdfast.Session:
-        """A session that was lost stays lost, so open another one and join again."""
+        """A lost session never recovers, so this opens a new one and joins the party again."""
         if self._session is None or not self._session.alive:
             session = self._cell.session()
             session.party("web/workers", f"{socket.gethostname()}:{os.getpid()}").join()
@@ -33,7 +33,7 @@ class Worker:
 
 @functools.cache
 def this_worker() -> Worker:
-    """Made at the first call, which comes after the fork. Its session is closed at the exit."""
+    """Created at the first call, which is after the fork. Its session is closed at exit."""
     return Worker()
 
 
