@@ -1,5 +1,5 @@
-// Arguments of the extension's functions, from Python's objects. _holdfast.pyi describes the rows.
-// The package has checked the words in them. A wrong type is a TypeError.
+// Converts Python objects to the arguments of the extension's functions. _holdfast.pyi describes
+// the tuples, whose keywords the package has already validated. A wrong type raises TypeError.
 #pragma once
 
 #include <holdfast/holdfast.h>
@@ -24,7 +24,7 @@ void read_argument(pybind11::handle source, TxnOp& operation);
 void read_argument(pybind11::handle source, milliseconds& duration);
 void read_argument(pybind11::handle source, nanoseconds& duration);
 
-// Numbers, texts, and pointers to objects of the extension's classes.
+// Handles numbers, strings, and pointers to objects of the extension's classes.
 template <class T>
 void read_argument(pybind11::handle source, T& value) {
   pybind11::detail::make_caster<T> caster;

@@ -9,7 +9,7 @@ namespace holdfast::python {
 
 namespace {
 
-// The pause between two attempts doubles from the first to the longest.
+// The delay between attempts starts at kFirstPause, and doubles up to kLongestPause.
 constexpr milliseconds kFirstPause{50};
 constexpr milliseconds kLongestPause{2000};
 
@@ -75,7 +75,7 @@ void Cleanup::on_error(const Error& error) {
     case Code::resource_exhausted:
     case Code::timeout:
     case Code::unavailable: break;
-    // The rights may come back, but the caller must not wait for that.
+    // Keep retrying, since the permission may be restored, but don't make the caller wait for that.
     case Code::permission_denied:
     case Code::unauthenticated: finish({}, &error); break;
     default: return finish({}, &error);

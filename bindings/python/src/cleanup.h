@@ -1,8 +1,8 @@
-// Cleanup: a transaction of a recipe that must happen, such as the removal of a leased key.
+// Cleanup: a recipe's transaction that must eventually run, such as the removal of a leased key.
 //
-// Once started, it goes on without Python: the caller may be interrupted, and its loop may be busy.
-// It is sent again until the cell has applied it or the session is over. So it must bear being
-// applied twice. Like a Request, it exists before the change that it undoes.
+// Once started, it runs without Python, since the caller may be interrupted or its loop busy. It is
+// retried until the cell has applied it or the session is over, so it must be idempotent. Like a
+// Request, it is created before the change that it undoes.
 #pragma once
 
 #include <holdfast/holdfast.h>
@@ -26,12 +26,12 @@ class Cleanup : public ProcessBound, public std::enable_shared_from_this<Cleanup
  public:
   Cleanup(Cell cell, Session session, Txn txn);
 
-  // True if the compares held. A refusal for want of rights ends it, though the attempts go on.
+  // Resolves to whether the compares held. A permission error fails it, but the retries continue.
   const PendingPtr outcome = new_pending();
 
   // Sends the change that this cleanup undoes, once. The cleanup never overtakes the change.
   void send_change(Txn change, Callback<TxnResult> done);
-  // Twice is fine. In a forked child it does nothing.
+  // Idempotent. Does nothing in a forked child.
   void start();
 
  private:
@@ -45,7 +45,7 @@ class Cleanup : public ProcessBound, public std::enable_shared_from_this<Cleanup
   milliseconds pause_;  // only the cell's thread uses it
   std::atomic<bool> has_outcome_{false};
   std::mutex mutex_;
-  // Under the mutex.
+  // Guarded by mutex_.
   bool is_started_ = false;
   bool is_change_under_way_ = false;
 };

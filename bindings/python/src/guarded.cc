@@ -1,6 +1,6 @@
-// This is the one place where the extension runs Python code. It uses Python's own API and no
-// object with a destructor: that code may switch greenlets, which pybind11 doesn't survive, and the
-// interpreter may end the thread in it.
+// This is the only place where the extension runs Python code. It uses the plain C API and no
+// object with a destructor, because that code may switch greenlets, which breaks pybind11, and the
+// interpreter may terminate the thread inside it.
 #include "bindings/python/src/guarded.h"
 
 #include "bindings/python/src/methods.h"
@@ -11,7 +11,7 @@ namespace holdfast::python {
 
 namespace {
 
-// A cleanup that fails by itself, at the recursion limit for example, must not loop for ever.
+// Limits the retries of a cleanup that always fails, for example at the recursion limit.
 constexpr int kCleanupAttempts = 100;
 
 PyObject* take_exception() {
@@ -26,7 +26,7 @@ PyObject* take_exception() {
   return value;
 }
 
-// Called with an exception set. The newest exception is set afterwards.
+// Runs the cleanup, retrying if it raises. An exception is set on entry, and the newest on return.
 void clean_up(PyObject* cleanup, PyObject* self, PyObject* note) {
   PyObject* raised = take_exception();
   for (int attempt = 0; attempt < kCleanupAttempts; ++attempt) {
@@ -45,7 +45,7 @@ void clean_up(PyObject* cleanup, PyObject* self, PyObject* note) {
   PyErr_Restore(PyObject_Type(raised), raised, PyException_GetTraceback(raised));
 }
 
-// `parts`: the method and its cleanup.
+// `parts` is a tuple of the method and its cleanup.
 PyObject* call_guarded(PyObject* parts, PyObject* args) {
   const Py_ssize_t count = PyTuple_GET_SIZE(args);
   if (count == 0) return PyErr_Format(PyExc_TypeError, "a method needs its object");

@@ -1,7 +1,7 @@
-// guarded(): try and except around a whole Python method, its first and last moment included.
+// guarded(): wraps a Python method in a try/except that also covers its entry and its return.
 //
-// Python runs a signal's handler when a function begins, before the function's own `try`. So an
-// __exit__ that is written in Python can't make sure that it releases a lock.
+// Python may run a signal handler on entry to a function, before the function's own `try`. So an
+// __exit__ written in Python can't guarantee that it releases a lock.
 #pragma once
 
 #include <pybind11/pybind11.h>

@@ -8,7 +8,7 @@ namespace holdfast::python {
 
 namespace {
 
-// Python filters by level, because a program may change its logger's level at any time.
+// Subscribes to all levels and lets Python filter, because a logger's level can change at any time.
 void subscribe_to_log(const std::shared_ptr<LogRecords>& records, Cell& cell) {
   cell.on_log(LogLevel::debug,
               [records](LogLevel level, std::string_view text) { records->add(level, text); });
@@ -56,7 +56,7 @@ void LogRecords::close() {
   serve_reader();
 }
 
-// The reader asks again only after it has handled what it took, and not after False.
+// The reader calls ready() only after handling its last batch, so False means that all are handled.
 void LogRecords::serve_reader() {
   if (reader_ == nullptr || (records_.empty() && !closed_)) return;
   std::exchange(reader_, nullptr)->finish(result_of(!records_.empty()));

@@ -22,14 +22,14 @@ struct LogRecord {
   std::string text;
 };
 
-// (the level as `logging` numbers it, the text)
+// Returns the tuple (level, text), with the level numbered as in `logging`.
 pybind11::object to_python(const LogRecord& record);
 
 class LogRecords : public ProcessBound {
  public:
   void add(LogLevel level, std::string_view text);  // on the library's log thread
 
-  // For one reader. True as soon as there is a record. False: it is closed and empty.
+  // Resolves to True once there is a record, or to False once closed and empty. One reader only.
   PendingPtr ready();
   std::vector<LogRecord> take();  // all records so far
   void close();                   // later records are ignored
@@ -39,7 +39,7 @@ class LogRecords : public ProcessBound {
  private:
   static constexpr size_t kMaxRecords = 500;
 
-  void serve_reader();  // under the mutex
+  void serve_reader();  // the caller must hold mutex_
 
   const PendingPtr drained_ = new_pending();
   std::mutex mutex_;

@@ -13,7 +13,7 @@ namespace holdfast::python {
 
 namespace {
 
-// Python keeps the pointer, and never unloads a module.
+// The definition is never freed: Python keeps the pointer, and never unloads a module.
 PyMethodDef* definition_of(const Method& method) {
   const auto function = reinterpret_cast<PyCFunction>(reinterpret_cast<void*>(method.entry));
   return new PyMethodDef{method.name, function, METH_FASTCALL, nullptr};
@@ -34,7 +34,7 @@ PyTypeObject* as_type(py::handle type) {
 
 }  // namespace
 
-// No `catch (...)`: the interpreter may end this thread by unwinding its stack, see wait.h.
+// No `catch (...)`, because the interpreter may terminate this thread by unwinding it (see wait.h).
 PyObject* dispatch(py::object (*function)(PyObject* const*), size_t wanted, PyObject* self,
                    PyObject* const* args, Py_ssize_t count) {
   const size_t first = self != nullptr ? 1 : 0;

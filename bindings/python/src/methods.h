@@ -1,7 +1,7 @@
-// Methods: C++ functions that Python calls, with their arguments by position.
+// Exposes C++ functions to Python, with positional arguments only.
 //
-// This replaces pybind11's def(). That one brings keywords, overloads and docstrings, which the
-// private module doesn't use. They cost time in each call, and much of the module's compile time.
+// This replaces pybind11's def(), whose keywords, overloads and docstrings the private module
+// doesn't need. They slow down each call, and account for much of the module's compile time.
 #pragma once
 
 #include <pybind11/pybind11.h>
@@ -18,9 +18,9 @@
 
 namespace holdfast::python {
 
-constexpr size_t kMaxArguments = 12;  // with a method's object
+constexpr size_t kMaxArguments = 12;  // including `self`
 
-// A reference that isn't const is to an object of the extension's classes.
+// Converts one argument. A non-const reference must refer to an object of an extension class.
 template <class Parameter>
 decltype(auto) from_python(pybind11::handle source) {
   using Value = std::remove_cvref_t<Parameter>;
@@ -61,11 +61,11 @@ SignatureWith<Class&, Parameter...> signature_of(Return (Class::*)(Parameter...)
 template <class Return, class Class, class... Parameter>
 SignatureWith<Class&, Parameter...> signature_of(Return (Class::*)(Parameter...) const);
 
-// Calls `function` with `self`, unless that is null, and `args`. Exceptions become Python's.
+// Calls `function` with `self`, unless that is null, and `args`. Translates C++ exceptions.
 PyObject* dispatch(pybind11::object (*function)(PyObject* const*), size_t wanted, PyObject* self,
                    PyObject* const* args, Py_ssize_t count);
 
-// Python's way into a function or a member function.
+// The entry point through which Python calls a function or a member function.
 template <auto kFunction>
 PyObject* entry(PyObject* self, PyObject* const* args, Py_ssize_t count) {
   using Own = decltype(signature_of(kFunction));
@@ -82,7 +82,7 @@ void add_functions(pybind11::handle module, Methods functions);
 void add_methods(pybind11::handle type, Methods methods);
 void add_properties(pybind11::handle type, Methods getters);
 
-// Python can't call the class: functions of the module make its objects.
+// Adds a class that Python can't instantiate directly. The module's functions create its objects.
 template <class T>
 pybind11::object add_class(pybind11::handle module, const char* name, Methods methods,
                            Methods getters = {}) {

@@ -25,11 +25,11 @@ void Bell::ring(uint64_t key) {
     keys_.push_back(key);
     if (keys_.size() > 1) return;
   }
-  eventfd_write(fd_, 1);  // with the mutex held, the loop would wake only to wait for it
+  eventfd_write(fd_, 1);  // outside the mutex, or the loop would wake only to block on it
 }
 
 std::vector<uint64_t> Bell::take() {
-  if (is_foreign()) return {};  // to read the descriptor would take the parent's signal
+  if (is_foreign()) return {};  // reading the descriptor would consume the parent's wakeup
   const std::lock_guard lock(mutex_);
   eventfd_t count = 0;
   eventfd_read(fd_, &count);
@@ -71,7 +71,7 @@ py::object Pending::result() {
 
 void Pending::drop() {
   if (is_foreign()) return;
-  ResultPtr result;  // freed after the mutex: that may wait for the cell's thread
+  ResultPtr result;  // freed after unlocking, since that may wait for the cell's thread
   const std::lock_guard lock(mutex_);
   is_dropped_ = true;
   result.swap(result_);

@@ -1,5 +1,5 @@
-// Pending: an answer that the cell's thread will give. Every call of the extension returns one, and
-// the package chooses how to wait for it: a thread sleeps, an event loop listens to a Bell.
+// Pending: a future that the cell's thread completes. The extension's calls return one, and the
+// Python package chooses how to wait: a thread blocks, and an event loop listens to a Bell.
 //
 // wait.h has the two rules that make this safe.
 #pragma once
@@ -22,10 +22,10 @@
 
 namespace holdfast::python {
 
-// A descriptor that is readable while answers have come for an event loop.
+// An eventfd that is readable while an event loop has completed Pendings to collect.
 class Bell : public ProcessBound {
  public:
-  Bell();  // resource_exhausted
+  Bell();  // throws resource_exhausted if no descriptor is free
   ~Bell();
   Bell(const Bell&) = delete;
   Bell& operator=(const Bell&) = delete;
@@ -40,7 +40,7 @@ class Bell : public ProcessBound {
   std::vector<uint64_t> keys_;
 };
 
-// The value of an answer. It holds no Python object, so the cell's thread may make and free it.
+// The value of a Pending. It holds no Python object, so the cell's thread may create and free it.
 class Result {
  public:
   virtual ~Result() = default;
@@ -57,22 +57,22 @@ ResultPtr result_of(T value) {
     T held;
   };
   const Result* result = new Holding(std::move(value));
-  return ResultPtr(result);  // one kind of pointer for all T compiles faster than make_shared()
+  return ResultPtr(result);  // compiles faster than a make_shared() for each T
 }
 
 class Pending : public ProcessBound {
  public:
-  // From any thread, once. Without a result the value is None.
+  // Call it once, from any thread. A null result becomes None.
   void finish(ResultPtr result, const Error* error = nullptr);
 
-  // The rest with the GIL held.
+  // The remaining methods require the GIL.
   bool begin() { return !std::exchange(is_begun_, true); }  // true for the first caller
   bool done() const;
-  // Until it is done, or the time is up, or a signal's handler raises.
+  // Blocks until it is done, the timeout expires, or a signal handler raises.
   void wait(std::optional<nanoseconds> timeout);
-  pybind11::object result();  // of one that is done; throws its error
-  void drop();                // nobody wants the value: a session in it is closed
-  void ring(const std::shared_ptr<Bell>& bell, uint64_t key);  // when it is done
+  pybind11::object result();  // requires done(); throws the error, if there is one
+  void drop();                // discards the value, which closes a session in it
+  void ring(const std::shared_ptr<Bell>& bell, uint64_t key);  // rings once it is done
   void forget(uint64_t key);
 
  private:
@@ -82,7 +82,7 @@ class Pending : public ProcessBound {
   bool is_begun_ = false;
   std::atomic<bool> is_done_{false};
   std::mutex mutex_;
-  // Under the mutex.
+  // Guarded by mutex_.
   bool is_dropped_ = false;
   ResultPtr result_;
   std::optional<Error> error_;
@@ -93,7 +93,7 @@ using PendingPtr = std::shared_ptr<Pending>;
 
 PendingPtr new_pending();
 
-// A callback for any call of the library. It finishes `pending`.
+// A completion callback that fits any call of the library, and finishes `pending`.
 struct Finisher {
   void operator()(const Error* error) const { pending->finish(nullptr, error); }
   template <class T>

@@ -1,5 +1,5 @@
-// Objects of the extension that the cell's thread shares. A forked child must neither use nor
-// destroy them: that thread may have held their mutex at the moment of the fork.
+// ProcessBound: the base of the objects that are shared with the cell's thread. A forked child must
+// neither use nor destroy them, because that thread may have held their mutex during the fork.
 #pragma once
 
 #include <cstdint>
@@ -8,14 +8,14 @@
 
 namespace holdfast::python {
 
-// Grows in the child of each fork, before any Python code runs there.
+// A counter that increases in the child of each fork, before any Python code runs there.
 uint64_t count_forks();
 
 class ProcessBound {
  public:
   ProcessBound();
-  bool is_foreign() const;     // this process is a fork of the one that made it
-  void check_process() const;  // throws `forked`
+  bool is_foreign() const;     // whether an ancestor process created this object
+  void check_process() const;  // throws `forked` if is_foreign()
 
  private:
   uint64_t forks_;

@@ -1,7 +1,7 @@
-// Request: one acquire or conversion, which its caller can take back at any moment.
+// Request: one acquire or conversion, which its caller can undo at any moment.
 //
-// The package makes it before it begins the call. So an exception can't come between beginning the
-// call and having the means to undo it.
+// The Python package creates it before starting the call. So there is no moment at which an
+// exception could leave a started call with no way to undo it.
 #pragma once
 
 #include <holdfast/holdfast.h>
@@ -18,19 +18,19 @@ namespace holdfast::python {
 
 class Request : public ProcessBound {
  public:
-  // A list of grants, empty if the time ran out; of a conversion, whether it was made.
+  // For an acquire, the list of grants, which is empty on timeout. For a conversion, its success.
   const PendingPtr answer = new_pending();
-  // Done when abandon() has left nothing at the cell.
+  // Done once abandon() has removed the wait and released any grants.
   const PendingPtr settled = new_pending();
 
-  // From any thread, one of them once.
+  // Call one of these exactly once, from any thread.
   void give_grants(std::vector<Grant> grants, const Error* error);
   void give_conversion(bool is_made, const Error* error);
 
-  // With the GIL held.
+  // These require the GIL.
   void on_begun(PendingAcquire wait) { wait_ = std::move(wait); }
   void cancel();
-  // Cancels the wait, and releases the grants that have come or still come. Twice is fine.
+  // Cancels the wait, and releases any grants, including those that arrive later. Idempotent.
   void abandon();
 
  private:
@@ -40,7 +40,7 @@ class Request : public ProcessBound {
   std::optional<PendingAcquire> wait_;
   std::vector<std::shared_ptr<Grant>> grants_;  // set before is_answered_
   std::mutex mutex_;
-  // Under the mutex. The side that sets the second of them gives the grants back.
+  // Guarded by mutex_. Whichever thread sets the second of these flags releases the grants.
   bool is_answered_ = false;
   bool is_abandoned_ = false;
 };
