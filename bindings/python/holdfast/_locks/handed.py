@@ -38,7 +38,7 @@ _TAKING = {"method": "args", "_enter": "self"}
 _DEAD_ENDS = (str, bytes, int, float, type, ModuleType, CodeType, FrameType, ProcessBound)
 
 
-def is_with_another(grant: object, claims: object) -> bool:
+def was_handed_off(grant: object, claims: object) -> bool:
     """Whether another agent references the grant, or release() of the lock that owns `claims`."""
     for _ in range(_SEARCHES - 1 if len(sys._current_frames()) > 1 else 0):
         if _search(grant, claims):

@@ -21,7 +21,7 @@ from types import FunctionType, MethodType
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from holdfast import _holdfast
-from holdfast._locks.handed import is_with_another
+from holdfast._locks.handed import was_handed_off
 from holdfast._locks.origin import Caller, GeneratorId, Mark, Origin, is_in_context
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.errors import Error, InvalidArgument, LockError, NotHeld, failures_about
@@ -129,7 +129,7 @@ class Claim(ProcessBound):
         """Whether the agent would wait for its own grant. If not, updates deadlock detection."""
         owner = self._owner
         if self._is_callers(agent):
-            is_passed_on = not self._in_body and is_with_another(self, self._claims())
+            is_passed_on = not self._in_body and was_handed_off(self, self._claims())
             if is_passed_on and self._is_in_generator() and not self._encloses(Caller()):
                 self._count_for(None)  # another agent now has the generator, with its grant
                 return False
