@@ -13,7 +13,7 @@
 
 namespace holdfast::paxos {
 
-// Reads rows of log.db that are no longer in memory. The answer is Replica::on_log_read().
+// Reads rows of log.db that are no longer in memory. The driver then calls Replica::on_log_read().
 struct LogRead {
   uint64_t id = 0;
   base::Slot from;
@@ -21,25 +21,25 @@ struct LogRead {
   size_t max_bytes = 0;  // at least one entry is returned if there is one
 };
 
-// Reads a part of a snapshot of state.db. The answer is Replica::on_snapshot_read(), even if there
-// is no such snapshot.
+// Reads a part of a snapshot of state.db. The driver then calls Replica::on_snapshot_read(), even
+// if there is no such snapshot.
 struct SnapshotRead {
   base::NodeId peer;        // the node that asked for it
   base::SnapshotId id = 0;  // 0: a snapshot that is already open, or else a new one
   uint64_t offset = 0;
   size_t max_bytes = 0;
-  // If `id` is 0: a snapshot below this slot is useless, because the log doesn't continue it.
+  // If `id` is 0, the oldest acceptable snapshot slot. The log may not continue from an older one.
   base::Slot at_least;
 };
 
-// All parts of this snapshot are stored: check, sync and load it. The answer is
+// Verifies, syncs and loads a snapshot whose parts are all stored. The driver then calls
 // Replica::install_snapshot() or Replica::on_snapshot_refused().
 struct SnapshotCheck {
   base::SnapshotId id = 0;
   base::Slot slot;
 };
 
-// A line for the operator's log. There is never one per request.
+// A line for the daemon's log. Notices are never emitted per request.
 struct Notice {
   enum class Level : uint8_t { kInfo, kWarning, kError } level = Level::kInfo;
   std::string text;
@@ -54,13 +54,13 @@ struct Effects {
   std::vector<base::SnapshotPart> snapshot_writes;  // in order; on_snapshot_stored() after each
   std::optional<SnapshotCheck> snapshot_check;
   std::vector<Notice> notices;
-  // P10: the new cell starts above the revisions of earlier cells, so its first state isn't empty.
-  // The driver stores that state and this proposal in one write (store/new_cell.h), and builds a
-  // new node from the disk. This replica does nothing more.
+  // P10: set if the new cell starts above the revisions of earlier cells, so that its initial state
+  // isn't empty. The driver stores that state and this proposal in one write (store/new_cell.h),
+  // and builds a new node from the disk. This replica ignores all further events.
   std::optional<FoundPropose> found_above;
   bool role_changed = false;          // role(), leader() or ballot() changed
-  std::optional<std::string> fatal;   // the process must end with this reason (P10, exit 78)
-  const char* fatal_event = nullptr;  // as Notice::event
+  std::optional<std::string> fatal;   // the process must exit for this reason (P10, exit 78)
+  const char* fatal_event = nullptr;  // like Notice::event, for `fatal`
 
   void send(base::NodeId to, Message message);
   void info(std::string text);

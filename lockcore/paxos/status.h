@@ -1,4 +1,4 @@
-// The values in which a Replica reports its state. Plain data.
+// The plain data types in which a Replica reports its state.
 #pragma once
 
 #include <cstdint>
@@ -8,9 +8,9 @@
 
 namespace holdfast::paxos {
 
-// consensus/roles.h shows how a node gets from one role to another.
+// consensus/roles.h describes the transitions between roles.
 enum class Role : uint8_t {
-  kFounding,  // the cell isn't founded yet: the node promises and accepts nothing
+  kFounding,  // the cell isn't bootstrapped yet: the node promises and accepts nothing
   kFollower,
   kProbing,    // asks whether a quorum would promise (P7)
   kCandidate,  // runs phase 1
@@ -19,8 +19,8 @@ enum class Role : uint8_t {
 
 // Whether the leader can count on a node's vote.
 enum class Presence : uint8_t {
-  kSilent,  // the node has no link, or hasn't answered for an election timeout
-  kMends,   // it answers, but neither promises nor accepts (P11)
+  kSilent,  // the node is disconnected, or hasn't responded for an election timeout
+  kMends,   // it responds, but doesn't vote because it is repairing corrupt data (P11)
   kVotes,   // it votes, or it is a learner that could
 };
 
@@ -28,17 +28,17 @@ enum class Presence : uint8_t {
 enum class ClockVerdict : uint8_t {
   kUnknown,   // there are too few readings
   kFine,      // a majority of the clocks agree, and this one is among them
-  kDisputed,  // some clock differs, and no majority says which one is wrong
-  kOdd,       // a majority agree, and this clock differs from them: the node doesn't lead
+  kDisputed,  // some clock differs, and no majority shows which one is wrong
+  kOdd,       // this clock differs from a majority that agrees, so the node avoids leading
 };
 
 // What one node has last reported about its disk (watch/space_watch.h).
 enum class DiskSpace : uint8_t { kUnknown, kEnough, kShort };
 
-// Whether the disks of a quorum have room for more data (watch/space_watch.h).
+// Whether a quorum of nodes has disk space for more data (watch/space_watch.h).
 struct DiskRoom {
-  std::vector<base::NodeId> without;  // the nodes whose disks are nearly full; empty: there is room
-  bool is_undecided = false;          // a node with room may take over in a moment
+  std::vector<base::NodeId> without;  // the nodes with nearly full disks; empty: a quorum has space
+  bool is_undecided = false;          // a node with free space may be about to take over
 };
 
 }  // namespace holdfast::paxos

@@ -11,9 +11,9 @@ namespace holdfast::paxos {
 
 namespace {
 
-constexpr int64_t kFetchHeartbeats = 2;  // the answer may need a read from a busy disk
+constexpr int64_t kFetchHeartbeats = 2;  // the reply may need a read from a busy disk
 
-// The log, or the snapshot that is arriving, has every slot through here.
+// The last slot that is covered by the chosen log, or by the snapshot being downloaded.
 base::Slot covered_upto(const CatchUp::Position& at) {
   return std::max(at.chosen_upto, at.snapshot_slot);
 }
@@ -29,7 +29,7 @@ void CatchUp::fetch_from(base::NodeId source, base::Slot upto) {
 void CatchUp::on_chosen_elsewhere(base::NodeId source, base::Slot upto, base::Slot chosen_upto,
                                   base::Instant now) {
   if (upto <= chosen_upto || upto.value >= kMaxCounter) return;
-  // A late source is replaced: a paused node keeps its links, and answers nothing.
+  // An overdue source can be replaced: a paused node keeps its connections open, but never replies.
   if (is_under_way_ && now < late_at_ && source_ != source) return;
   fetch_from(source, upto);
 }
@@ -55,9 +55,9 @@ base::Slot CatchUp::fetched_upto(const Position& at) const {
   return buffer_.empty() ? covered_upto(at) : buffer_.back().slot;
 }
 
-// The last slot that there is room for now.
+// The last slot that this node has the capacity to fetch now.
 base::Slot CatchUp::room_upto(const Position& at) const {
-  // The slot of a snapshot isn't known before its first part, so nothing is fetched until then.
+  // A snapshot's slot is unknown until its first part arrives, so fetching pauses until then.
   if (fetched_upto(at) == at.chosen_upto) return at.is_blocked ? at.chosen_upto : at.window_end;
   const bool has_room = buffer_bytes_ < base::kMaxFetchedAheadBytes + at.snapshot_bytes;
   return has_room && !HF_MUTANT(log_fetched_after_snapshot) ? target_ : at.chosen_upto;
@@ -91,21 +91,21 @@ CatchUp::Delivery CatchUp::take_entries(FetchReply& message, const Position& at)
 bool CatchUp::finish_reply(base::NodeId from, const FetchReply& message, base::Slot had_upto,
                            const Position& at) {
   if (source_ != from) return false;
-  // Accepts may have brought the requested slots in the meantime.
+  // The requested slots may have arrived in Accepts in the meantime.
   const bool had_it = message.from == asked_from_ && message.from <= had_upto;
   if (fetched_upto(at) > had_upto || had_it) {
     end_fetch();  // finish_turn() asks for more
   } else if (message.chosen_upto < message.from) {
-    forget_source();  // it knows less than it said, so it has restarted
+    forget_source();  // the source knows less than it reported, so it has restarted
   } else if (message.first_retained > message.from) {
     forget_source();
     return message.from == at.chosen_upto.next();
   }
-  // Any other reply is a late copy, or the source found nothing. on_tick() asks again.
+  // Any other reply is a late duplicate, or the source found nothing. on_tick() triggers a retry.
   return false;
 }
 
-// The buffer is learnt one write at a time, so that a slow disk isn't taken for a stalled one.
+// Buffered entries are learned one write at a time, so that a slow disk doesn't appear stalled.
 bool CatchUp::has_buffered(const Position& at) const {
   return !buffer_.empty() && buffer_.front().slot == at.chosen_upto.next() &&
          at.chosen_upto < at.window_end && at.durable_upto == at.chosen_upto;
@@ -128,7 +128,7 @@ base::Entry CatchUp::pop_buffered() {
   return entry;
 }
 
-// Drops the entries that arrived in another way, and all entries if their snapshot was given up.
+// Drops buffered entries that are no longer needed, or all of them if their snapshot was abandoned.
 void CatchUp::prune_buffer(const Position& at) {
   while (!buffer_.empty() && buffer_.front().slot != covered_upto(at).next()) pop_buffered();
 }

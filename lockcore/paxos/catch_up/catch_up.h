@@ -1,8 +1,8 @@
 // CatchUp: fetches the entries that another node knows to be chosen. FetchServer is the other side.
 //
-// One Fetch is under way at a time, to one source. While a snapshot arrives, CatchUp fetches the
-// log above it into memory. Counter-example to fetching it afterwards: a busy cell has trimmed it
-// by then, so the node needs the next snapshot, and so on for ever.
+// At most one Fetch is outstanding. While a snapshot downloads, CatchUp buffers the entries above
+// it in memory. If it fetched them afterwards, a busy cell could have trimmed them by then, so the
+// node would need another snapshot, and might never catch up.
 #pragma once
 
 #include <cstdint>
@@ -18,13 +18,13 @@ namespace holdfast::paxos {
 
 class CatchUp {
  public:
-  // How far this node is, and how much more it can take.
+  // This node's progress in the log, and its capacity for more entries.
   struct Position {
     base::Slot chosen_upto;
     base::Slot durable_upto;
     base::Slot window_end;
-    bool is_blocked = false;   // the writer is full, or a snapshot was asked for
-    base::Slot snapshot_slot;  // of the snapshot that is arriving; 0: none is
+    bool is_blocked = false;   // the log writer is full, or a snapshot was requested
+    base::Slot snapshot_slot;  // of the snapshot being downloaded; 0: none, or not known yet
     uint64_t snapshot_bytes = 0;
   };
 
@@ -33,30 +33,30 @@ class CatchUp {
 
   // Fetches the slots through `upto` from `source`, beginning at the end of the turn.
   void fetch_from(base::NodeId source, base::Slot upto);
-  // `source` says that it knows `upto` to be chosen. Fetches from it if this node knows less,
-  // unless another node is answering.
+  // `source` reports that the log is chosen through `upto`. If this node is behind, it fetches from
+  // `source`, unless a Fetch to another node is outstanding and not yet overdue.
   void on_chosen_elsewhere(base::NodeId source, base::Slot upto, base::Slot chosen_upto,
                            base::Instant now);
   base::Slot target() const { return target_; }
-  // A source has more, and isn't late with its answer.
+  // Whether the source has slots that this node lacks, and its reply is not overdue.
   bool is_fetching(base::Slot chosen_upto, base::Instant now) const;
 
-  // A FetchReply takes two steps, and the caller learns the entries between them.
+  // To handle a FetchReply, validate it, call take_entries(), learn those, and call finish_reply().
   static bool is_plausible(const FetchReply& message);
   struct Delivery {
-    std::vector<base::Entry> entries;  // to be learnt now; empty if they lie above the snapshot
-    base::Slot had_upto;               // this node's last slot before the reply
+    std::vector<base::Entry> entries;  // to learn now; empty if buffered above a snapshot
+    base::Slot had_upto;               // the last slot that this node had before the reply
   };
   Delivery take_entries(FetchReply& message, const Position& at);
-  // True: the source has trimmed the next slot, so only a snapshot helps.
+  // Returns true if the source has trimmed the next slot, so that this node needs a snapshot.
   bool finish_reply(base::NodeId from, const FetchReply& message, base::Slot had_upto,
                     const Position& at);
 
-  // Entries that were fetched above a snapshot can be learnt now.
+  // Whether entries that were buffered above a snapshot can be learned now.
   bool has_buffered(const Position& at) const;
   std::vector<base::Entry> take_buffered(const Position& at);
 
-  // A long message from this peer is arriving: wait for it until then.
+  // A large message from `peer` is still arriving, so its reply is not overdue before `until`.
   void on_slow_link(base::NodeId peer, base::Instant until);
   void on_peer_lost(base::NodeId peer);
   void on_tick(const Membership& members, base::Instant now, Effects& fx);
@@ -75,9 +75,9 @@ class CatchUp {
   base::NodeId source_;  // 0: none
   base::Slot target_;
   bool is_under_way_ = false;
-  base::Slot asked_from_;  // by the last Fetch
+  base::Slot asked_from_;  // the first slot of the last Fetch
   AwaitedReply reply_;
-  base::Instant late_at_ = base::kNever;  // from then on another source may take its place
+  base::Instant late_at_ = base::kNever;  // when another node may replace the source
   std::deque<base::Entry> buffer_;        // chosen entries above a snapshot, without a gap
   uint64_t buffer_bytes_ = 0;
 };

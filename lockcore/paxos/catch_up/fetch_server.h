@@ -1,4 +1,4 @@
-// FetchServer: answers a Fetch with chosen entries, from memory or from log.db.
+// FetchServer: responds to a Fetch with chosen entries, from memory or from log.db.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +16,7 @@ class FetchServer {
   explicit FetchServer(const Options& options) : message_bytes_(options.message_bytes) {}
 
   void on_fetch(base::NodeId from, const Fetch& message, const Log& log, Effects& fx);
-  // The driver has done a LogRead.
+  // The driver has completed a LogRead.
   void on_log_read(uint64_t id, std::vector<base::Entry> entries, const Log& log, Effects& fx);
   void on_peer_lost(base::NodeId peer);
 
@@ -29,7 +29,7 @@ class FetchServer {
   bool append(FetchReply& reply, size_t& bytes, base::Entry entry) const;
 
   size_t message_bytes_;
-  std::vector<Read> reads_;  // under way; at most one per peer
+  std::vector<Read> reads_;  // in progress; at most one per peer
   uint64_t last_id_ = 0;
 };
 

@@ -12,9 +12,9 @@ namespace holdfast::paxos {
 
 namespace {
 
-constexpr int64_t kAskHeartbeats = 4;  // a FetchReply may take this long
+constexpr int64_t kAskHeartbeats = 4;  // the time allowed for a FetchReply
 
-// The connected peer with the next higher id, or else the lowest one. nullptr: none is connected.
+// The connected peer with the next id above `after`, wrapping around. nullptr: none is connected.
 const Peer* next_connected(const Membership& members, base::NodeId after) {
   const Peer* first = nullptr;
   const Peer* next = nullptr;
@@ -52,8 +52,8 @@ StateHealth Mending::health(const Log& log) const {
   return is_state_damaged_ ? StateHealth::kDamaged : StateHealth::kWhole;
 }
 
-// Counter-example to promising without the damaged row: A and B chose x at slot 5, and A's row is
-// damaged. Candidate C hears of no value from itself and A, and a no-op is chosen in place of x.
+// Counter-example to promising without the corrupt row: A and B chose x at slot 5, and A's row is
+// corrupt. Candidate C finds no value in its own log or A's promise, and a no-op replaces x.
 bool Mending::may_promise(const Prepare& message, const Log& log) const {
   return !is_active(log) || (message.of_pair && !has_gap(log));
 }
@@ -68,7 +68,7 @@ bool Mending::lacks_values(const Log& log) const {
   return is_active(log) && log.chosen_upto() < upto(log);
 }
 
-// The node doesn't wait for a leader to say what is chosen. Without its vote there may be none.
+// The node polls its peers instead of waiting for a leader: without its vote there may be none.
 std::optional<base::NodeId> Mending::on_tick(const Membership& members, const Log& log,
                                              bool is_catching_up, base::Instant now) {
   if (!lacks_values(log) || now < ask_at_) return std::nullopt;
@@ -79,7 +79,7 @@ std::optional<base::NodeId> Mending::on_tick(const Membership& members, const Lo
   return peer->id;
 }
 
-// A reply without the slot ends no doubt: the value may be chosen without that peer.
+// A reply that lacks the slot leaves it in doubt: a value may have been chosen without that peer.
 void Mending::on_fetch_reply(const FetchReply& message) {
   if (HF_MUTANT(mended_by_a_node_without_it) && message.chosen_upto < message.from) rows_upto_ = {};
 }
@@ -98,7 +98,7 @@ base::Instant Mending::next_tick(const Log& log) const {
 }
 
 void Mending::on_old_row_damaged(base::Slot slot, const Log& log, Effects& fx) {
-  // A row above durable_upto() was found at the start, and is being mended.
+  // A corrupt row above durable_upto() was found at startup, and is already being repaired.
   if (slot > log.durable_upto() || slot < log.first_retained()) return;
   trim_through_ = std::max(trim_through_, slot);
   fx.warn(fmt::format(

@@ -41,12 +41,12 @@ void SnapshotReceiver::request(const Peer& source, const Membership& members,
                   node_text(asked.id, asked.address)));
 }
 
-// A node that sent a damaged snapshot will send the same one again, so another node is asked next.
-// Its snapshot may be older, which does no harm if the log continues from there.
+// A node that sent a corrupt snapshot would send the same one again, so another node is asked next.
+// That node's snapshot may be older, which is harmless if the log continues from it.
 //
-// Counter-example to avoiding the bad source for good: two nodes lag, both got a damaged snapshot
-// from the third, and they ask each other for ever. The others take turns, because the first of
-// them may have no snapshot.
+// Counter-example to avoiding the bad source permanently: two lagging nodes both get a corrupt
+// snapshot from the third, and then ask only each other. The other peers are tried in rotation,
+// because the first of them may have no snapshot.
 const Peer& SnapshotReceiver::choose_source(const Peer& wanted, const Membership& members) {
   if (wanted.id != bad_source_) return wanted;
   const std::span<const Peer> peers = members.peers();
@@ -65,7 +65,7 @@ void SnapshotReceiver::finish_turn(const Membership& members, base::Slot chosen_
   Download& d = download_;
   const Peer* source = members.find(d.source);
   const bool log_was_faster = d.id != 0 && d.slot <= chosen_upto;
-  // Before the first part there is nothing to continue, so another node can be asked at once.
+  // Before the first part there is nothing to resume, so don't wait for the source to reconnect.
   if (log_was_faster || source == nullptr || (d.id == 0 && !source->connected)) {
     d = {};
     return;
@@ -90,14 +90,14 @@ bool SnapshotReceiver::on_reply(base::NodeId from, SnapshotReply message, base::
   base::SnapshotPart& part = message.part;
   if (d.source != from || d.is_complete || message.asked != d.id) return false;
   if (part.id == 0) {
-    // The source no longer has our snapshot. Or it has none at the moment, and on_tick() asks
-    // again.
+    // The source no longer has the snapshot being downloaded, so start over. If no download has
+    // begun, the source has no snapshot at the moment, and on_tick() triggers a retry.
     if (d.id != 0) start_over(now);
     return false;
   }
   if (!is_plausible_part(part)) return false;
-  // P11: a part that was damaged on the way is asked for again. The driver's check at the end finds
-  // damage in the source's file.
+  // P11: a part that was corrupted in transit is requested again. Corruption in the source's file
+  // is detected by the driver's check of the complete snapshot.
   if (base::checksum_of(part) != part.checksum && !HF_MUTANT(snapshot_part_unchecked)) {
     fx.error(fmt::format("part of a {} was corrupted in transit", describe()));
     return false;
@@ -105,7 +105,7 @@ bool SnapshotReceiver::on_reply(base::NodeId from, SnapshotReply message, base::
   if (d.id == 0) {
     if (part.offset != 0) return false;
     if (part.slot <= chosen_upto) {
-      // This source's log reaches back to its snapshot. The log of another node may not.
+      // This source's log continues from its snapshot, so it has the missing slots.
       d = {};
       return true;
     }
@@ -117,7 +117,7 @@ bool SnapshotReceiver::on_reply(base::NodeId from, SnapshotReply message, base::
   }
   if (part.id != d.id || part.slot != d.slot || part.total_bytes != d.total_bytes) return false;
   if (part.offset > d.received && !HF_MUTANT(snapshot_over_gap)) {
-    d.part.on_overtaken(now);  // an earlier part is lost or late: on_tick() asks from there
+    d.part.on_overtaken(now);  // an earlier part is lost or late; on_tick() retries from there
   } else if (part.offset >= d.received) {
     d.received = part.end();
     note_progress(now);
@@ -129,7 +129,7 @@ bool SnapshotReceiver::on_reply(base::NodeId from, SnapshotReply message, base::
 void SnapshotReceiver::on_stored(base::SnapshotId id, uint64_t upto, base::Instant now,
                                  Effects& fx) {
   Download& d = download_;
-  // This may be a late report of an earlier download. The driver writes and checks in order.
+  // Ignore a late report about an earlier download. The driver writes and checks in order.
   if (id != d.id || d.id == 0 || d.is_complete || upto > d.received) return;
   d.stored = std::max(d.stored, upto);
   note_progress(now);
@@ -142,7 +142,7 @@ void SnapshotReceiver::on_refused(base::SnapshotId id, const std::string& why, b
                                   Effects& fx) {
   if (id != download_.id || id == 0) return;
   fx.error(fmt::format("a {} can't be used: {}", describe(), why));
-  // Each download may be gigabytes, and perhaps no node has a better snapshot.
+  // Back off after repeated failures: a download may be gigabytes, and no node may have a good one.
   if (++refusals_ > 1 && !HF_MUTANT(unusable_asked_for_again)) {
     paused_until_ = now + election_ * kReceiverPatience;
   }
@@ -153,7 +153,7 @@ void SnapshotReceiver::on_refused(base::SnapshotId id, const std::string& why, b
 bool SnapshotReceiver::on_checked(base::SnapshotId id, base::Slot applied) {
   if (id != download_.id || !download_.is_complete) return false;
   if (download_.slot > applied) return true;
-  download_ = {};  // another node still had the log
+  download_ = {};  // this node has caught up from another node's log in the meantime
   return false;
 }
 
@@ -169,7 +169,7 @@ void SnapshotReceiver::on_slow_link(base::NodeId peer, base::Instant until) {
   if (download_.source == peer) download_.give_up_at = std::max(download_.give_up_at, until);
 }
 
-// The file of the new process may have other pages, even for the same slot.
+// A restarted source's snapshot file may have different pages, even for the same slot.
 void SnapshotReceiver::on_peer_restarted(base::NodeId peer, base::Instant now) {
   if (download_.source == peer && download_.id != 0 && !download_.is_complete) start_over(now);
 }

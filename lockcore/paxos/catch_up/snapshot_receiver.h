@@ -1,12 +1,12 @@
-// SnapshotReceiver: downloads another node's state.db, when the slots that this node lacks are
-// trimmed there (P6, S4).
+// SnapshotReceiver: downloads another node's state.db when that node has trimmed the slots that
+// this node lacks (P6, S4).
 //
 //   request() -> parts arrive and are stored -> the driver checks the file -> one write installs it
 //
-// The receiver asks for more parts as it stores them. The installing write to log.db names the new
-// state file, and deletes the rows through the snapshot's slot. Later rows and the promise stay.
-// Nothing changes before that write is durable. So a crash leaves either the old state with its
-// log, or the new state with its log.
+// The receiver requests more parts as it stores the earlier ones. The write that installs the
+// snapshot puts the new state file's name into log.db, and deletes the rows through the snapshot's
+// slot. Later rows and the promise are kept. Nothing changes until that write is durable, so a
+// crash leaves either the old state or the new state, each with its log.
 #pragma once
 
 #include <cstddef>
@@ -27,21 +27,21 @@ class SnapshotReceiver {
         election_(options.election),
         part_bytes_(options.snapshot_part_bytes) {}
 
-  // `source` has trimmed the slot after `chosen_upto`. Starts a download, unless one is under way.
+  // `source` has trimmed the slot after `chosen_upto`. Starts a download, unless one is running.
   void request(const Peer& source, const Membership& members, base::Slot chosen_upto,
                base::Instant now, Effects& fx);
-  // True: the snapshot is no newer than this node's log, so fetch the log from `from` instead.
+  // Returns true if the snapshot is no newer than this node's log: fetch from `from`'s log instead.
   bool on_reply(base::NodeId from, SnapshotReply message, base::Slot chosen_upto, base::Instant now,
                 Effects& fx);
   void on_stored(base::SnapshotId id, uint64_t upto, base::Instant now, Effects& fx);
-  // The driver's check failed.
+  // The downloaded snapshot failed the driver's check.
   void on_refused(base::SnapshotId id, const std::string& why, base::Instant now, Effects& fx);
-  // The driver's check passed. True: the snapshot is still needed, so install it.
+  // The snapshot passed the driver's check. Returns true if it is still needed, so install it.
   bool on_checked(base::SnapshotId id, base::Slot applied);
   void on_installing(base::WriteId write) { download_.install_write = write; }
   void on_installed(Effects& fx);
 
-  // A long message from this peer is arriving: wait for it until then.
+  // A large message from `peer` is still arriving, so its download doesn't time out before `until`.
   void on_slow_link(base::NodeId peer, base::Instant until);
   void on_peer_restarted(base::NodeId peer, base::Instant now);
   void on_tick(const Membership& members, base::Instant now, Effects& fx);
@@ -52,16 +52,16 @@ class SnapshotReceiver {
   bool is_under_way() const { return static_cast<bool>(download_.source); }
   base::NodeId source() const { return download_.source; }
   base::Slot slot() const { return download_.slot; }              // 0 before the first part
-  uint64_t total_bytes() const { return download_.total_bytes; }  // the same
+  uint64_t total_bytes() const { return download_.total_bytes; }  // 0 before the first part
   uint64_t stored_bytes() const { return download_.stored; }
   base::WriteId install_write() const { return download_.install_write; }  // 0: not yet
-  base::Slot installed() const { return installed_; }  // the last one in this process
+  base::Slot installed() const { return installed_; }  // the slot last installed by this process
   void check_invariants() const;
 
  private:
   struct Download {
     base::NodeId source;      // 0: there is no download
-    base::SnapshotId id = 0;  // 0: the source hasn't answered yet
+    base::SnapshotId id = 0;  // 0: the source hasn't replied yet
     base::Slot slot;
     uint64_t total_bytes = 0;
     uint64_t stored = 0, received = 0, asked = 0;  // bytes; stored <= received
@@ -82,9 +82,9 @@ class SnapshotReceiver {
   size_t part_bytes_;
   Download download_;
   base::Slot installed_;
-  base::NodeId bad_source_;  // its last snapshot failed the check; 0 once another node is asked
-  size_t next_other_ = 0;    // the index of the peer to ask in its place
-  uint32_t refusals_ = 0;    // since the last installation
+  base::NodeId bad_source_;  // the node whose snapshot failed the check; 0 once another is asked
+  size_t next_other_ = 0;    // the index of the next peer to try instead of bad_source_
+  uint32_t refusals_ = 0;    // failed checks since the last installation
   base::Instant paused_until_;
 };
 

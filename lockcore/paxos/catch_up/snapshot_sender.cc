@@ -18,13 +18,13 @@ void SnapshotSender::on_fetch(base::NodeId from, const SnapshotFetch& message,
                               base::Slot first_retained, base::Slot at_least, base::Instant now,
                               Effects& fx) {
   if (message.offset >= base::kMaxSnapshotBytes || message.max_bytes == 0) return;
-  // The snapshot's slot isn't known before the first part is read. Until then the whole log stays.
+  // The snapshot's slot is unknown until the first part is read. Until then, retain the whole log.
   const Receiver unknown{{first_retained.value - 1}, {}, 0};
   Receiver& receiver = receivers_.try_emplace(from, unknown).first->second;
   receiver.forget_at = now + election_ * kSenderPatience;
   if (receiver.reads >= base::kSnapshotPartsInFlight) return;  // the peer will ask again
   ++receiver.reads;
-  // A newer snapshot makes the other receivers start over, so any will do that the log continues.
+  // A newer snapshot would restart the other downloads, so allow any that the log continues from.
   if (receivers_.size() > 1) at_least = unknown.slot;
   const size_t bytes = std::min<uint64_t>(message.max_bytes, base::kSnapshotPartBytes);
   fx.snapshot_reads.push_back({from, message.id, message.offset, bytes, at_least});

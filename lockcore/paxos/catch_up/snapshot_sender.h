@@ -1,5 +1,5 @@
-// SnapshotSender: answers requests for parts of a snapshot, and remembers which rows of the log the
-// receivers will need afterwards (P6, S4).
+// SnapshotSender: serves requests for parts of a snapshot, and tracks which log rows the receivers
+// will need afterwards (P6, S4).
 #pragma once
 
 #include <cstddef>
@@ -14,11 +14,11 @@ class SnapshotSender {
  public:
   explicit SnapshotSender(const Options& options) : election_(options.election) {}
 
-  // `first_retained` describes this node's log. A receiver that is alone gets a snapshot that
-  // reaches `at_least`.
+  // `first_retained` is the first slot of this node's log. If `from` is the only receiver, it gets
+  // a snapshot of slot `at_least` or later.
   void on_fetch(base::NodeId from, const SnapshotFetch& message, base::Slot first_retained,
                 base::Slot at_least, base::Instant now, Effects& fx);
-  // The driver has done a SnapshotRead.
+  // The driver has completed a SnapshotRead.
   void on_read(base::NodeId peer, base::SnapshotId asked, base::SnapshotPart part,
                base::Instant now, Effects& fx);
   // The first slot that a receiver will fetch, or kMaxCounter if there is no receiver.
@@ -31,7 +31,7 @@ class SnapshotSender {
   struct Receiver {
     base::Slot slot;  // of its snapshot
     base::Instant forget_at;
-    size_t reads = 0;  // under way
+    size_t reads = 0;  // SnapshotReads in progress
   };
 
   base::Duration election_;

@@ -49,8 +49,8 @@ void Acceptor::withdraw_to(const base::Ballot& earlier) {
 }
 
 void Acceptor::answer_prepare(base::NodeId from, const Prepare& message, Effects& fx) {
-  // A candidate repeats its Prepare on each new link. A Promise that still waits for the disk will
-  // use that link too, and a second copy would only occupy it.
+  // A candidate resends its Prepare on each new connection. A Promise that is still waiting for the
+  // disk will use that connection too, so a second copy would only waste bandwidth.
   const bool is_repeated = answered_.ballot == message.ballot && answered_.from == message.from;
   if (is_repeated && !gate_.is_durable(answered_.after)) return;
   answered_ = {message.ballot, message.from, gate_.last()};
@@ -73,7 +73,7 @@ void Acceptor::answer_prepare(base::NodeId from, const Prepare& message, Effects
     reply.entries.push_back(row->entry);
   }
   if (HF_MUTANT(promise_before_durable)) return fx.send(from, std::move(reply));
-  // P2: the reply includes rows that are still with the writer, so it waits for all of them.
+  // P2: the reply may include rows that are still being written, so hold it until they are durable.
   gate_.hold({from, std::move(reply)}, fx);
 }
 
@@ -89,12 +89,12 @@ std::optional<base::Slot> Acceptor::accept(base::NodeId from, Accept message, bo
       case Verdict::kDiverged: return slot;
     }
   }
-  // P8: the echo says that no higher ballot is promised now, after the counter was drawn. That
-  // stays true if the promise rises while the reply waits.
+  // P8: the echo shows that this node had promised no higher ballot when it received the counter.
+  // That remains true even if it promises a higher ballot while the reply waits for the disk.
   if (HF_MUTANT(accept_before_durable)) {
     fx.send(from, std::move(reply));
   } else if (gate_.held() < base::kMaxHeldAnswers) {
-    // Replies must not pile up behind a stalled disk. Beyond the limit they count as lost.
+    // Replies must not pile up behind a stalled disk, so drop them beyond the limit.
     gate_.hold({from, std::move(reply)}, fx);
   }
   return std::nullopt;
@@ -102,25 +102,25 @@ std::optional<base::Slot> Acceptor::accept(base::NodeId from, Accept message, bo
 
 Acceptor::Verdict Acceptor::accept_entry(base::Entry entry, bool mends) {
   if (entry.slot > log_.window_end() || log_.writer_is_full(false)) return Verdict::kIgnored;
-  // The slot was applied long ago, and its row isn't in memory. That row may have a higher ballot,
-  // because a fetch needs no promise. The entry may be a late message with another value, from a
-  // leader that was deposed before the slot was chosen. It must not replace the row. A leader that
-  // needs our vote here learns from our heartbeat replies that we know more, and fetches the slot.
+  // Ignore a slot that was applied long ago, and whose row is no longer in memory. The entry may be
+  // a late message with a different value, from a leader that was deposed before the slot was
+  // chosen, so it must not overwrite the row. The promise doesn't exclude that leader, because a
+  // row of a higher ballot can be fetched without a promise. A leader that needs this vote sees
+  // from the heartbeat replies that the slot is chosen, and fetches it.
   if (entry.slot < std::max(log_.first_in_memory(), log_.first_retained())) {
     return Verdict::kIgnored;
   }
-  // P11: lost rows are replaced from the lowest one up, so a restart finds the slots still in
-  // doubt.
+  // P11: lost rows are replaced in slot order, so that a restart still detects the remaining ones.
   if (mends && entry.slot > log_.chosen_upto().next() && !log_.find({entry.slot.value - 1})) {
     return Verdict::kIgnored;
   }
   if (const Row* row = log_.find(entry.slot)) {
-    if (row->entry.ballot > entry.ballot) return Verdict::kIgnored;  // the same late message
-    // A ballot proposes one value per slot, and later ballots propose the chosen value.
+    if (row->entry.ballot > entry.ballot) return Verdict::kIgnored;  // a deposed leader's message
+    // A ballot proposes one value per slot, and once a value is chosen, later ballots propose it.
     if ((row->chosen || row->entry.ballot == entry.ballot) && !same_value(row->entry, entry)) {
       return Verdict::kDiverged;
     }
-    if (row->entry.ballot == entry.ballot) return Verdict::kAccepted;  // it was sent again
+    if (row->entry.ballot == entry.ballot) return Verdict::kAccepted;  // a retransmission
   }
   log_.put(std::move(entry));
   return Verdict::kAccepted;

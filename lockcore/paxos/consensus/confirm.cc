@@ -17,10 +17,10 @@ ConfirmRounds::ConfirmRounds(const Options& options, Electorate electorate, size
       echoed_(electorate_.voters(), 0),
       heartbeat_at_(now) {}
 
-// A counter that was already sent may be echoed by an answer that is older than the request.
+// A counter that was already sent can't be reused: its echo may have been sent before the request.
 // Counter-example, with the slot number as the counter: A leads. B accepts A's slot 7, and its
-// answer is delayed. B and C promise C's ballot, and C grants the lock to another client. A renewal
-// reaches A, and then B's old answer does. A would say yes to the renewal.
+// reply is delayed. B and C promise C's ballot, and C grants the lock to another client. A renewal
+// reaches A, followed by B's old reply. A would confirm the renewal.
 base::Confirm ConfirmRounds::want() {
   if (drawn_ == sent_ && !HF_MUTANT(confirm_drawn_early)) drawn_ = drawn_.next();
   wanted_ = drawn_;
@@ -39,21 +39,21 @@ void ConfirmRounds::start_broadcast() {
 
 ConfirmRounds::Round ConfirmRounds::start_round(base::Instant now) {
   const bool is_due = now >= heartbeat_at_;
-  // Only one wanted round is under way at a time. Later requests join the next one, so any number
-  // of renewals costs one message per round trip.
+  // Only one requested round is in flight at a time. Later requests share the next one, so any
+  // number of renewals costs one round per round trip.
   const bool is_wanted = wanted_ > broadcast_;
   if (!is_due && (!is_wanted || in_round_ > confirmed_)) return Round::kNone;
   start_broadcast();
-  // Between distant nodes a heartbeat is mostly under way. It must not cost reads a round trip.
+  // A periodic heartbeat must not delay requested rounds: on long links one is usually in flight.
   if (is_wanted) in_round_ = broadcast_;
-  // A wanted round doesn't postpone the regular one, which tells all followers what is chosen.
+  // A requested round doesn't postpone the periodic one, which tells all followers what is chosen.
   if (!is_due) return Round::kWanted;
   heartbeat_at_ = now + heartbeat_;
   return Round::kHeartbeat;
 }
 
 void ConfirmRounds::on_echo(size_t voter, base::Confirm echoed, base::Instant now) {
-  if (echoed > sent_) return;  // no message carried it
+  if (echoed > sent_) return;  // no message has carried this counter
   echoed_[voter] = std::max(echoed_[voter], echoed.value);
   count_own_echo(now);
 }

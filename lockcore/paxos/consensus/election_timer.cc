@@ -10,11 +10,11 @@ namespace holdfast::paxos {
 
 namespace {
 
-// A candidate keeps the voters from asking themselves, so its patience has a limit: this time, or
-// this many election timeouts if that is longer.
+// Voters don't start elections while they hear from a candidate, so its patience is limited to
+// kLongestPatience, or to kPatientElections election timeouts if that is longer.
 constexpr auto kLongestPatience = base::Duration::from_ms(8'000);
 constexpr int64_t kPatientElections = 4;
-// The voters probe within two election timeouts after a candidate has fallen silent.
+// Longer than the two election timeouts within which voters probe after a candidate goes silent.
 constexpr int64_t kMakeWayElections = 3;
 
 }  // namespace
@@ -23,7 +23,7 @@ base::Duration ElectionTimer::jitter() {
   return {static_cast<int64_t>(random_.below(static_cast<uint64_t>(election_.ns)))};
 }
 
-// Soon, but not at the same moment as the other nodes.
+// A short delay, randomized so that the nodes don't all probe at the same moment.
 base::Duration ElectionTimer::short_wait() {
   const auto low = static_cast<uint64_t>(election_.ns / 50);
   const auto high = static_cast<uint64_t>(election_.ns / 5);
@@ -59,14 +59,14 @@ bool ElectionTimer::hears_leader(base::Instant now) const {
   return heard_from_ && now < std::max(heard_until_, slow_until_);
 }
 
-// P7: the leader's process is gone or unreachable. A full timeout would only make the cell wait.
+// P7: the leader has exited or is unreachable, so waiting a full timeout would only delay failover.
 void ElectionTimer::on_leader_link_closed(base::Instant now) {
   forget_leader();
   deadline_ = std::min(deadline_, now + short_wait());
 }
 
-// A probe is cheap, and a "no" may only mean that the other node's timeout ends a little later. So
-// the next probe comes soon.
+// Probes are retried soon, with backoff: they are cheap, and a "no" may only mean that the other
+// node's timeout expires a little later.
 void ElectionTimer::on_probe_sent(base::Instant now) {
   forget_leader();
   const uint32_t doublings = std::min<uint32_t>(failed_probes_++, 3);
@@ -79,8 +79,8 @@ void ElectionTimer::on_ballot_started(base::Instant now) {
   deadline_ = now + patience_;
 }
 
-// Counter-example to a fixed patience: a round trip takes 0.8 s. A waits 0.5 s, and B and C wait
-// 3 s. A always asks first, and gives up before the promises arrive. B and C never get to ask.
+// Counter-example to a fixed patience: a round trip takes 0.8 s. A's timeout is 0.5 s, and B's and
+// C's are 3 s. A always runs first, and gives up before the promises arrive. B and C never run.
 void ElectionTimer::raise_patience(base::Duration wanted) {
   if (HF_MUTANT(patience_never_grows)) return;
   patience_ =
@@ -102,20 +102,20 @@ void ElectionTimer::on_ballot_timed_out() {
   raise_patience(patience_ * 2);
 }
 
-// The rival may still be writing its ballot. Counter-example to asking again soon: A's and B's
-// writes take 3 s. Each begins a higher ballot while the other one writes, and then rejects it.
+// The rival may still be writing its ballot. Counter-example to retrying soon: A's and B's writes
+// take 3 s. Each starts a higher ballot while the other is writing, and then rejects the other's.
 void ElectionTimer::on_outbid() {
   if (HF_MUTANT(slow_candidates_duel)) return;
   deadline_ = deadline_ + std::min(ballot_write_, kLongestWrite);
 }
 
-// The first confirm round takes about as long as the promises did. Later rounds overlap, so one of
-// them ends with every heartbeat, however slow the links are.
+// The first confirm round takes about as long as the promises did, so it gets extra time. Later
+// rounds overlap, so one completes every heartbeat interval, however high the latency is.
 void ElectionTimer::on_election_won(base::Instant now) {
   failed_probes_ = 0;
   const base::Duration took = now - ballot_started_at_;
   if (!HF_MUTANT(first_round_hurried)) first_round_until_ = now + std::min(took, patience_) * 2;
-  // Otherwise this leader needs its patience again, after the next membership change.
+  // After a slow election, keep the raised patience: a membership change needs a new ballot.
   if (took < election_) on_leader_found();
 }
 
@@ -134,8 +134,8 @@ void ElectionTimer::make_way(base::Instant now) {
   postpone_to(now + election_ * kMakeWayElections + patience_);
 }
 
-// Messages that arrived during the pause are still unread, so the silence proves nothing yet. Only
-// one pause in a row is forgiven: a machine that is always late would otherwise never elect anyone.
+// Messages that arrived during the pause are still unread, so the leader's silence proves nothing
+// yet. Consecutive pauses are not forgiven, or a machine that is always late would never probe.
 bool ElectionTimer::forgive_pause(base::Instant now) {
   if (now <= paused_until_ + election_) return false;
   paused_until_ = now + heartbeat_ * 2;

@@ -1,5 +1,5 @@
-// ElectionTimer: decides when a node that doesn't lead asks to lead, and whether it still hears a
-// leader (P7). It makes all random draws of a replica. Safety doesn't depend on it.
+// ElectionTimer: decides when a node starts an election, and whether it still hears from a leader
+// (P7). It is the replica's only source of randomness. Safety doesn't depend on it.
 #pragma once
 
 #include <cstdint>
@@ -19,15 +19,15 @@ class ElectionTimer {
         patience_(options.election),
         random_(options.random_seed) {}
 
-  // A follower probes at the deadline. A probing node or a candidate starts over.
+  // At the deadline, a follower starts to probe, and a probing node or a candidate starts over.
   base::Instant deadline() const { return deadline_; }
   void set_deadline(base::Instant deadline) { deadline_ = deadline; }
   void postpone_to(base::Instant earliest);
-  // These two forget the leader, and set a random deadline.
+  // Both functions forget the leader, and set a random deadline.
   void restart(base::Instant now);       // one to two election timeouts away
   void restart_soon(base::Instant now);  // a fraction of one timeout away
 
-  // The leader spoke, or a candidate that has this node's promise.
+  // A message has arrived from the leader, or from a candidate that has this node's promise.
   void on_heard(const Peer& from, base::Instant now);
   base::NodeId heard_from() const { return heard_from_; }  // 0: none, or it was forgotten
   bool hears_leader(base::Instant now) const;
@@ -35,30 +35,32 @@ class ElectionTimer {
   void on_leader_link_closed(base::Instant now);
   void on_probe_sent(base::Instant now);
 
-  // How long a candidate waits for its next answer. It doubles with each ballot that runs out of
-  // time, and is an election timeout again once a leader is found.
+  // How long a candidate waits for the next reply. It doubles with each ballot that times out, and
+  // is reset to an election timeout once a leader is found.
   base::Duration patience() const { return patience_; }
   void on_ballot_started(base::Instant now);
   void on_ballot_durable(base::Instant now);
   // Raises the patience to two round trips to a quorum, and postpones the deadline by as much.
   void allow_for(base::Duration round_trip);
   void on_ballot_timed_out();
-  void on_outbid();  // after restart()
+  void on_outbid();  // call this after restart()
   void on_election_won(base::Instant now);
   void on_resumed(base::Instant now) { first_round_until_ = now + election_ * 2; }  // P14
   void on_leader_found();
 
-  // A candidate that has much to fetch makes way for a voter that has it. It does so once for each
-  // election, because that voter may be unable to lead.
+  // A candidate that takes too long to fetch missing slots yields to a voter that has them. It
+  // yields only once per election, because that voter may be unable to lead.
   void on_candidate_lags(base::Instant now);
   bool should_make_way(base::Instant now) const { return now >= make_way_at_; }
   void make_way(base::Instant now);
 
-  // A long message is on its way, so silence proves nothing before `until` (members/slow_link.h).
+  // A large message is in transit, so silence before `until` is not a failure
+  // (members/slow_link.h).
   void on_slow_link(base::Instant until) { slow_until_ = until; }
-  // The process was paused. False: the pause is not forgiven, because the last one was too recent.
+  // Extends the timeouts after a pause of this process. Returns false, and does nothing, if the
+  // previous pause was too recent.
   bool forgive_pause(base::Instant now);
-  // A leader doesn't step down before this, even if no quorum answers.
+  // A leader doesn't step down before this time, even if no quorum responds.
   base::Instant patient_until() const;
 
  private:

@@ -5,7 +5,7 @@ namespace holdfast::paxos {
 namespace {
 
 constexpr size_t kMaxDeferredBytes = 256 * 1024;
-// After this many heartbeats, another quorum may be faster. But each change costs something too.
+// How often the preferred quorum is reselected. Another may be faster, but switching has a cost.
 constexpr int kPreferredHeartbeats = 20;
 
 }  // namespace
@@ -31,8 +31,8 @@ void FanOut::on_heartbeat(base::Slot proposed_upto) {
 void FanOut::on_chosen(base::Slot slot, VoterSet votes, size_t last_voter,
                        base::Duration disk_wait) {
   if (preferred_ || slot < race_from_ || delay_ == base::Duration{}) return;
-  // The followers chose the slot alone. The leader writes every entry anyway, so it takes the place
-  // of the slowest of them, unless its own disk is slow.
+  // If the followers chose the slot without the leader, the leader replaces the slowest of them,
+  // because it writes every entry anyway. The exception is a leader whose own disk is slow.
   if (!votes.has(self_) && disk_wait < delay_) {
     votes.remove(last_voter);
     votes.add(self_);
@@ -46,7 +46,7 @@ void FanOut::on_link_lost(size_t voter, base::Slot chosen_upto, base::Slot propo
   if (preferred_ && !preferred_->has(voter)) return;
   ask_all(chosen_upto.next());
   flush_at_ = now;
-  expected_.slot = proposed_upto;  // late: the remaining preferred voters can't choose it
+  expected_.slot = proposed_upto;  // makes on_tick() treat unchosen proposals as late
 }
 
 std::optional<FanOut::Flush> FanOut::on_tick(VoterSet linked, Progress sent, Progress answered,
@@ -55,8 +55,8 @@ std::optional<FanOut::Flush> FanOut::on_tick(VoterSet linked, Progress sent, Pro
   const bool is_late = answered.slot < expected_.slot || answered.confirm < expected_.confirm;
   const bool is_busy = expected_.slot < sent.slot;
   if (is_busy && !is_late) {
-    // The preferred quorum keeps up, so the others can wait for the next heartbeat. Their work
-    // would only compete for a processor and a disk.
+    // The preferred quorum is keeping up, so the other voters can wait for the next heartbeat.
+    // Their work would only compete for CPU and disk.
     start_timer(sent, now);
     return std::nullopt;
   }

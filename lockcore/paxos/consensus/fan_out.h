@@ -1,15 +1,15 @@
-// FanOut: decides which voters get the leader's messages at once, and which get them in bulk a
+// FanOut: decides which voters get the leader's messages immediately, and which get them batched a
 // moment later. One object serves one ballot.
 //
-// A slot needs the votes of a quorum, not of all voters. So proposals and confirm rounds go at once
-// only to a *preferred* quorum ("thrifty" in EPaxos, SOSP'13). The other voters are *deferred*.
-// They get what they lack after `defer_delay` without a proposal, or at the next heartbeat, in one
-// message and thus one transaction. A cell of three then does two thirds of the work for a commit.
+// A slot needs the votes of only a quorum. So proposals and confirm rounds go immediately only to a
+// *preferred* quorum ("thrifty" in EPaxos, SOSP'13). The other voters are *deferred*: they get the
+// missing entries after `defer_delay` without a proposal, or at the next heartbeat, in one message
+// and thus one transaction. A commit in a cell of three then costs two thirds of the work.
 //
-// Now and then the proposals go to all voters, and the fastest become the preferred quorum. The
-// same happens when that quorum doesn't answer within `defer_delay`, or loses a link.
+// Periodically the proposals go to all voters, and the fastest become the preferred quorum. This
+// also happens when that quorum doesn't reply within `defer_delay`, or one of its links closes.
 //
-// This is only about speed. P4 and P8 count the answers, whichever voters were asked.
+// FanOut affects only performance. P4 and P8 count the replies, whichever voters were asked.
 #pragma once
 
 #include <cstddef>
@@ -23,7 +23,7 @@ namespace holdfast::paxos {
 
 class FanOut {
  public:
-  // The last slot and the last confirm counter that were sent, or that a quorum has answered.
+  // The last slot and confirm counter that were sent, or that a quorum has acknowledged.
   struct Progress {
     base::Slot slot;
     base::Confirm confirm;
@@ -33,21 +33,21 @@ class FanOut {
   FanOut(const Options& options, size_t self) : delay_(options.defer_delay), self_(self) {}
 
   void on_proposed(size_t bytes) { deferred_bytes_ += bytes; }
-  // These two return the voters to send to now. `linked` are the followers that have a link.
+  // Both functions return the voters to send to now. `linked` is the set of connected followers.
   VoterSet for_proposals(VoterSet linked, Progress sent, base::Instant now);
   VoterSet for_round(VoterSet linked, Progress sent, base::Instant now);
   // All followers got a heartbeat, and the entries that they lacked.
   void on_heartbeat(base::Slot proposed_upto);
 
-  // `last_voter` completed `votes`, which chose the slot. The leader's oldest write has been under
-  // way for `disk_wait`.
+  // The slot was chosen by `votes`, of which `last_voter`'s came last. The leader's oldest pending
+  // write has been in progress for `disk_wait`.
   void on_chosen(base::Slot slot, VoterSet votes, size_t last_voter, base::Duration disk_wait);
   void on_link_lost(size_t voter, base::Slot chosen_upto, base::Slot proposed_upto,
                     base::Instant now);
 
-  // Send all followers the entries that they lack.
+  // Tells the leader to send all followers the entries that they lack.
   struct Flush {
-    VoterSet heartbeat_to;  // if one of these lacks none, send it a heartbeat
+    VoterSet heartbeat_to;  // these voters get a heartbeat if they lack no entry
   };
   std::optional<Flush> on_tick(VoterSet linked, Progress sent, Progress answered,
                                base::Instant now);
@@ -60,11 +60,11 @@ class FanOut {
   base::Duration delay_;
   size_t self_;
   std::optional<VoterSet> preferred_;  // a quorum; nullopt: all voters are asked
-  base::Slot race_from_;               // the votes for a slot from here on name the next one
-  int heartbeats_ = 0;                 // since it was named
+  base::Slot race_from_;  // the next slot chosen at or above this one selects preferred_
+  int heartbeats_ = 0;    // since preferred_ was selected
   base::Instant flush_at_ = base::kNever;
-  Progress expected_;          // the preferred quorum is late if it hasn't answered this by then
-  size_t deferred_bytes_ = 0;  // proposed since the deferred voters were last served
+  Progress expected_;          // what the preferred quorum must have acknowledged by flush_at_
+  size_t deferred_bytes_ = 0;  // proposed since the last flush to the deferred voters
 };
 
 }  // namespace holdfast::paxos

@@ -18,8 +18,8 @@ constexpr size_t kAcceptBytes = base::kMaxPeerMessageBytes / 2;
 constexpr size_t kResendBytes = 1024 * 1024;  // to one follower, at one tick
 constexpr int64_t kVoteHeartbeats = 2;
 
-// A voter's log may end this far above the chosen slots: it may hold proposals of two leaders that
-// no other node has, and it may have lost rows.
+// The furthest that a voter's log can extend above the chosen slots. It may hold two leaders'
+// proposals that no other node has, and it may have lost rows.
 constexpr uint64_t kMaxFilledSlots = 1024;
 static_assert(kMaxFilledSlots >= 2 * base::kMaxSlotsInFlight);
 
@@ -64,7 +64,7 @@ uint64_t Leader::slots_to_fill(base::Instant now) const {
   for (const Peer& peer : members_.peers()) {
     if (peer.connected) furthest = std::max(furthest, peer.mark.highest_accepted);
   }
-  if (furthest.value > chosen_upto.value + kMaxFilledSlots) return 0;  // no working node says that
+  if (furthest.value > chosen_upto.value + kMaxFilledSlots) return 0;  // an implausible report
   const base::Slot next = proposer_.next_slot();
   return furthest < next ? 0 : furthest.value - next.value + 1;
 }
@@ -133,13 +133,13 @@ bool Leader::has_stalled_disk(base::NodeId member, base::Instant now) const {
 void Leader::on_echo(base::NodeId from, base::Confirm echoed, base::Instant now) {
   HF_ASSERT(acceptor_.promised() == ballot_);
   if (HF_MUTANT(stalled_leader_confirms_nothing) && gate_.is_stalled(now)) return;
-  // A learner's echo decides nothing.
+  // A learner's echo doesn't count toward the quorum.
   if (const Follower* follower = find_follower(from)) rounds_.on_echo(follower->index, echoed, now);
 }
 
 void Leader::on_read_index_query(base::NodeId from, const ReadIndexQuery& query) {
   if (reads_.is_repeated(from, query)) return;
-  // P8: the counter is drawn now, after the question arrived.
+  // P8: the counter must be allocated now, after the query has arrived.
   reads_.add(from, query, HF_MUTANT(read_index_unconfirmed) ? base::Confirm{} : rounds_.want());
 }
 
@@ -173,7 +173,7 @@ void Leader::give_up_transfer(std::string_view why, Effects& fx) {
 void Leader::on_peer_admitted(base::NodeId peer, base::Instant now, Effects& fx) {
   Follower* follower = find_follower(peer);
   if (follower == nullptr) return;
-  follower->sent_upto = proposer_.proposed_before_this_turn();  // finish_turn() sends the others
+  follower->sent_upto = proposer_.proposed_before_this_turn();  // finish_turn() sends the rest
   send_entries(
       peer, proposer_.unanswered(follower->index, follower->sent_upto, base::kMaxPeerMessageBytes),
       fx);
@@ -216,7 +216,8 @@ void Leader::finish_turn(base::Instant now, Effects& fx) {
   send_round(now, fx);
   rounds_.count_own_echo(now);
   answer_reads(now, fx);
-  // The successor should find nothing to propose again. And a Reconfigure ends this ballot anyway.
+  // TakeOver waits until all proposals are chosen, so the successor has nothing to propose again.
+  // It isn't sent after a Reconfigure, which ends this ballot anyway.
   if (transfer_ && proposer_.is_drained() && transfer_->is_time_to_send(now)) {
     bring_up_to_date(transfer_->to(), now, fx);
     fx.send(transfer_->to(), TakeOver{ballot_, log_.chosen_upto()});
@@ -243,12 +244,12 @@ void Leader::send_round(base::Instant now, Effects& fx) {
   const VoterSet to = to_all ? linked : fan_out_.for_round(linked, sent(), now);
   for (Follower& follower : followers_) {
     if (!to.has(follower.index)) continue;
-    // A heartbeat says what is chosen. A follower without those entries would answer with a Fetch.
+    // Send the entries first: a follower that heard they were chosen would otherwise fetch them.
     send_unsent(follower, now, fx);
     send_heartbeat(follower.id, fx);
   }
   if (!to_all) return;
-  // Learners get no Accepts. They hear what is chosen, and fetch it.
+  // Learners get no Accepts. Heartbeats tell them which slots are chosen, and they fetch those.
   for (const Peer& peer : members_.peers()) {
     if (peer.connected && !members_.is_voter(peer.id)) send_heartbeat(peer.id, fx);
   }
@@ -257,12 +258,12 @@ void Leader::send_round(base::Instant now, Effects& fx) {
 }
 
 void Leader::answer_reads(base::Instant now, Effects& fx) {
-  // P3: everything that a client may have seen under an earlier leader lies below NewLeader.
+  // P3: wait for NewLeader. Everything that clients saw under earlier leaders lies below its slot.
   const base::Slot new_leader = proposer_.new_leader_slot();
   if (!new_leader || log_.chosen_upto() < new_leader) return;
   for (const ReadIndexServer::Question& question : reads_.take_confirmed(rounds_.confirmed())) {
     bring_up_to_date(question.peer, now, fx);  // saves the peer a Fetch
-    // The applied slot would be too low: another node may have applied more, and shown it.
+    // The applied slot could be too low: another node may have applied more, and served it.
     fx.send(question.peer, ReadIndexReply{ballot_, question.query.process, question.query.number,
                                           log_.chosen_upto()});
   }
@@ -335,8 +336,8 @@ void Leader::await_votes(Follower& follower, base::Instant now) {
   follower.awaited_upto = follower.sent_upto;
 }
 
-// The follower fetches the entries that are no longer in memory, once it hears that they are
-// chosen.
+// Entries that are no longer in memory are skipped. The follower fetches them once it hears that
+// they are chosen.
 void Leader::send_unsent(Follower& follower, base::Instant now, Effects& fx) {
   if (follower.sent_upto < proposer_.proposed_upto()) stalls_.on_sent(follower.id, now);
   send_entries(follower.id, proposer_.entries_from(follower.sent_upto.next()), fx);

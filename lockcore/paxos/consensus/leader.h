@@ -1,8 +1,8 @@
-// Leader: all that a node does only while it leads. One object serves one ballot, and stepping down
-// destroys it, so nothing of an old ballot is ever resumed (P1).
+// Leader: the state and logic that a node needs only while it leads. One object serves one ballot.
+// Stepping down destroys it, so an abandoned ballot can never be resumed (P1).
 //
 // Proposer, ConfirmRounds, FanOut, StallWatch, WriteWatch, ReadIndexServer and Transfer make the
-// decisions. Leader sends the messages that follow from them, and repeats the lost ones.
+// decisions. Leader sends the resulting messages, and retransmits lost ones.
 #pragma once
 
 #include <cstddef>
@@ -37,9 +37,9 @@ class Leader {
   const Proposer& proposer() const { return proposer_; }
   bool can_propose() const { return !transfer_ && proposer_.can_propose(); }
   base::Slot propose(base::EntryKind kind, std::string value);
-  // P11: a voter that lost a row above all chosen slots needs something to be chosen there, and in
-  // an idle cell nothing would be. Returns how many slots to fill to reach the end of every log.
-  // A test write (L4) fills one.
+  // Returns how many empty batches to propose. P11: a voter that lost a row above all chosen slots
+  // needs a value to be chosen there, so an idle leader fills the slots up to the end of the
+  // longest log. L4: a test write fills one slot.
   uint64_t slots_to_fill(base::Instant now) const;
   const StallWatch& stalls() const { return stalls_; }
   bool has_stalled_disk(base::NodeId member, base::Instant now) const;  // a peer, or this node
@@ -51,20 +51,20 @@ class Leader {
   base::Confirm want_confirm() { return rounds_.want(); }
   void on_echo(base::NodeId from, base::Confirm echoed, base::Instant now);
   void on_read_index_query(base::NodeId from, const ReadIndexQuery& query);
-  // When this leader must step down, unless a quorum answers. Never before `patient_until`.
+  // When this leader loses its quorum, unless a round completes first. At least `patient_until`.
   base::Instant quorum_deadline(base::Instant patient_until) const;
 
   // -- transfer (P7)
   void start_transfer(const Peer& to, base::Instant now, Effects& fx);
   std::optional<base::NodeId> transfers_to() const;
-  void check_transfer(base::Instant now, Effects& fx);  // gives it up if it takes too long
+  void check_transfer(base::Instant now, Effects& fx);  // abandons a transfer that timed out
 
   // -- links and time
   void on_peer_admitted(base::NodeId peer, base::Instant now, Effects& fx);
   void on_peer_lost(base::NodeId peer, base::Instant now, Effects& fx);
-  // A long message to or from this peer makes progress. True: a quorum shows signs of life.
+  // A large message to or from `peer` is making progress. Returns true if a quorum appears alive.
   bool on_slow_link(Peer& peer, base::Instant now) const;
-  // Sends every peer the entries that it lacks, and says how far they are chosen.
+  // Sends the followers the entries that they lack, and tells all peers how far the log is chosen.
   void announce_chosen(base::Instant now, Effects& fx);
   void on_tick(base::Instant now, Effects& fx);
   void finish_turn(base::Instant now, Effects& fx);
@@ -73,7 +73,7 @@ class Leader {
   void check_invariants() const;
 
  private:
-  // Another voter.
+  // The leader's state for one of the other voters.
   struct Follower {
     base::NodeId id;
     size_t index = 0;      // in the electorate

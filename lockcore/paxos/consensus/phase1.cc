@@ -11,8 +11,8 @@ namespace holdfast::paxos {
 
 namespace {
 
-// An acceptor takes no slot more than kMaxUnappliedSlots above its applied one. After a restart it
-// may know less than it had applied. A row far beyond that doesn't come from a working node.
+// An acceptor accepts at most kMaxUnappliedSlots above its applied slot, but after a restart it may
+// report less than it had applied. A row beyond this generous limit can't come from a correct node.
 constexpr uint64_t kMaxSlotsAhead = 64 * base::kMaxUnappliedSlots;
 
 constexpr int64_t kPromiseHeartbeats = 2;
@@ -64,14 +64,14 @@ bool Phase1::is_plausible(const Promise& message) {
   });
 }
 
-// The voter makes each part after the previous one has arrived, and accepts nothing in a lower
-// ballot any more. So if no part reports one of its rows, the voter knew that row to be chosen, and
-// the greatest chosen_upto of the parts covers it.
+// The voter builds each part after the previous one has arrived, and no longer accepts anything in
+// a lower ballot. So if no part reports one of its rows, the voter knew that row to be chosen, and
+// the highest chosen_upto among the parts covers it.
 //
 // Counter-example to using the last part's chosen_upto: B knows that slot 5 is chosen, so its first
-// part leaves it out. B restarts, and knows less (docs/internals/protocol.md). Its last part starts
-// at slot 9 and says "chosen through 3". No other promise has slot 5, so a no-op replaces what B
-// had applied.
+// part omits it. B restarts, and forgets that (docs/internals/protocol.md). Its last part starts at
+// slot 9 and says "chosen through 3". No other promise has slot 5, so a no-op replaces the value
+// that B had applied.
 bool Phase1::on_promise(base::NodeId from, const Promise& message) {
   Answer* answer = find_answer(from);
   if (message.from != (answer != nullptr ? answer->next : from_)) return false;
@@ -83,8 +83,8 @@ bool Phase1::on_promise(base::NodeId from, const Promise& message) {
   uint64_t& max_bytes = questions_[from].max_bytes;
   max_bytes = std::min<uint64_t>(max_bytes * 4, base::kMaxFetchBytes);
   if (!answer->next) questions_.erase(from);
-  // P3: the highest ballot wins. Rows of an incomplete promise may count too. More accepted rows
-  // never make the choice wrong, but fewer would.
+  // P3: the highest ballot wins. Rows from an incomplete promise are included: considering extra
+  // accepted rows is safe, whereas omitting some is not.
   for (const base::Entry& entry : message.entries) {
     const auto [place, added] = values_.try_emplace(entry.slot, entry);
     if (!added && (place->second.ballot < entry.ballot) != HF_MUTANT(lowest_ballot_wins)) {
@@ -101,8 +101,9 @@ bool Phase1::on_pending(base::NodeId from, base::Instant now) {
   return true;
 }
 
-// A complete promise stands, because its rows are on the voter's disk. But the slots that it left
-// out as chosen can't be fetched from the new process. So that voter must report everything again.
+// A complete promise stays valid, because its rows are on the voter's disk. But the slots that it
+// omitted as chosen may no longer be fetchable from the restarted voter. So the voter must report
+// again if this node still lacks such slots, or if the promise was incomplete.
 void Phase1::on_peer_restarted(base::NodeId peer, base::Slot chosen_upto) {
   if (HF_MUTANT(promise_of_two_processes)) return;
   std::erase_if(answers_, [&](const Answer& answer) {
@@ -116,8 +117,8 @@ void Phase1::on_tick(const Membership& members, base::Instant now, Effects& fx) 
     if (question.part.is_lost(members.find(node), now, fx)) ask(node, members, now, fx);
   }
   if (now < remind_at_) return;
-  // A voter that has sent everything, or whose part is slow, must not time out and start a ballot
-  // of its own.
+  // Remind the voters that this candidate is alive. Otherwise a voter whose promise is complete, or
+  // slow in transit, would time out and start its own ballot.
   remind_at_ = now + heartbeat_ * kPromiseHeartbeats;
   for (const Peer& peer : members.peers()) {
     if (peer.connected && members.is_voter(peer.id)) fx.send(peer.id, Prepare{ballot_, kNoSlots});
@@ -145,8 +146,7 @@ std::optional<Phase1::Answer> Phase1::furthest_of_quorum(const Membership& membe
 }
 
 EntriesBySlot Phase1::take_values(base::Slot chosen_upto) {
-  // No complete promise can reach this far. Such a row comes from an incomplete one, and isn't
-  // needed.
+  // Drop rows beyond the reach of any complete promise. They come from incomplete promises.
   values_.erase(values_.upper_bound(base::Slot{chosen_upto.value + kMaxSlotsAhead}), values_.end());
   return std::exchange(values_, {});
 }

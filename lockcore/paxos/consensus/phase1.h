@@ -1,5 +1,5 @@
-// Phase1: a candidate collects promises, and the highest accepted value of each slot (P3). One
-// object serves one ballot.
+// Phase1: collects a candidate's promises, and for each slot the accepted value with the highest
+// ballot (P3). One object serves one ballot.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +23,7 @@ class Phase1 {
   Phase1(const Options& options, const base::Ballot& ballot, base::Slot chosen_upto,
          base::WriteId own_promise);
 
-  // P1: the ballot may be used only when that write is durable.
+  // P1: the ballot may be used only once the `own_promise` write is durable.
   bool is_ballot_durable(const WriteGate& gate) const;
   void send_prepares(const Membership& members, base::Instant now, Effects& fx);
   bool has_sent_prepares() const { return has_sent_prepares_; }
@@ -31,11 +31,11 @@ class Phase1 {
   void ask(base::NodeId node, const Membership& members, base::Instant now, Effects& fx);
 
   static bool is_plausible(const Promise& message);
-  // False: this is not the next part of the voter's promise, and it was ignored.
+  // Returns false, and ignores the message, if it is not the next part of the voter's promise.
   bool on_promise(base::NodeId from, const Promise& message);
-  // The voter's answer waits for its disk, so it isn't lost. False: none is awaited.
+  // The voter is still writing its promise, so extend the wait. Returns false if none is awaited.
   bool on_pending(base::NodeId from, base::Instant now);
-  // The voter's new process may not know what the former one left out of its promise.
+  // A restarted voter may have forgotten that the slots omitted from its promise are chosen.
   void on_peer_restarted(base::NodeId peer, base::Slot chosen_upto);
   void on_tick(const Membership& members, base::Instant now, Effects& fx);
   base::Instant next_tick() const;
@@ -46,10 +46,10 @@ class Phase1 {
     base::Slot chosen_upto;
     base::Slot first_retained;
   };
-  // nullopt: the complete promises, with this node's own, are no quorum yet. Otherwise the one that
-  // knows the most slots to be chosen, which is empty if this node is the only voter.
+  // Returns nullopt until the complete promises, including this node's own, form a quorum. Then
+  // returns the answer with the highest chosen_upto, or an empty one if none reports a chosen slot.
   std::optional<Answer> furthest_of_quorum(const Membership& members) const;
-  // The result. Call this once this node knows as much to be chosen as that answer.
+  // The result of phase 1. Call it once this node has caught up with furthest_of_quorum().
   EntriesBySlot take_values(base::Slot chosen_upto);
 
   void check_invariants(const WriteGate& gate) const;
@@ -67,7 +67,7 @@ class Phase1 {
   base::WriteId own_promise_;
   bool has_sent_prepares_ = false;
   base::Instant remind_at_;
-  std::map<base::NodeId, Question> questions_;  // to the voters whose promise isn't complete
+  std::map<base::NodeId, Question> questions_;  // one for each voter whose promise is incomplete
   std::vector<Answer> answers_;
   EntriesBySlot values_;  // per slot, the reported entry with the highest ballot
 };

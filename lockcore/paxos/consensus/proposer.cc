@@ -23,8 +23,8 @@ Proposer::Proposer(const base::Ballot& ballot, const EntriesBySlot& reported, Lo
       entry.kind = value->kind;
       entry.value = value->value;
     }
-    // P9: the voters of the later slots aren't known before a Reconfigure is applied. Phase 1 of
-    // the next ballot looks at those slots again.
+    // P9: the voters for later slots are unknown until the Reconfigure is applied, so stop here.
+    // Phase 1 of the next ballot examines those slots again.
     if (entry.kind == base::EntryKind::kReconfigure && !HF_MUTANT(reproposes_behind_change)) {
       barrier_ = last = slot;
     }
@@ -62,7 +62,7 @@ void Proposer::accept_own(base::Entry entry) {
   log_.put(std::move(entry));
 }
 
-// After a restart there may be thousands of values, so they go a few at a time.
+// After a restart there may be thousands of values, so they are proposed a window at a time.
 size_t Proposer::repropose() {
   size_t bytes = 0;
   for (; !reproposals_.empty(); reproposals_.pop_front()) {
@@ -82,7 +82,7 @@ bool Proposer::can_propose() const {
 
 base::Slot Proposer::propose(base::EntryKind kind, std::string value) {
   HF_ASSERT(can_propose());
-  // P3, P13: every decision of this ballot stands above its NewLeader.
+  // P3, P13: a ballot's first new value is its NewLeader, so all its decisions follow that entry.
   HF_ASSERT(new_leader_slot_ || kind == base::EntryKind::kNewLeader);
   const base::Slot slot = std::exchange(next_slot_, next_slot_.next());
   if (kind == base::EntryKind::kReconfigure) barrier_ = slot;

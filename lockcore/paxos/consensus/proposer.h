@@ -2,7 +2,7 @@
 // serves one ballot. It sends nothing: that is Leader's job.
 //
 // A ballot belongs to one configuration, so nothing is proposed after a Reconfigure (P9). That
-// entry is the *barrier*. handlers/reconfigure.h says what happens when it is applied.
+// entry is the *barrier*. handlers/reconfigure.h describes what happens when it is applied.
 #pragma once
 
 #include <cstddef>
@@ -21,7 +21,7 @@ namespace holdfast::paxos {
 
 class Proposer {
  public:
-  // `reported` is the result of phase 1. The log holds this node's own answer to it.
+  // `reported` holds the other voters' values from phase 1. This node's own values are in `log`.
   Proposer(const base::Ballot& ballot, const EntriesBySlot& reported, Log& log);
 
   // Proposes as many of phase 1's values as there is room for. Returns their size in bytes.
@@ -32,17 +32,17 @@ class Proposer {
 
   bool has_unsent() const { return static_cast<bool>(turn_from_); }  // proposals of this turn
   base::Slot proposed_before_this_turn() const;
-  // This turn's proposals are sent. The leader's own votes for them are in `write`.
+  // Call this after sending the turn's proposals. `write` stores the leader's own votes for them.
   void end_turn(base::WriteId write);
   struct Range {
     base::Slot first, last;
   };
-  // The next slots for which the leader's own vote has become durable (P2).
+  // Removes and returns the next slots for which the leader's own vote has become durable (P2).
   std::optional<Range> take_own_votes(const WriteGate& gate);
-  // True: this vote chose the slot.
+  // Returns true if this vote completed the slot's quorum.
   bool count_vote(base::Slot slot, size_t voter, const Electorate& electorate);
 
-  // This ballot's entries from `first` on, as far as they are in memory.
+  // Returns this ballot's entries from `first` on, except those that are no longer in memory.
   std::vector<base::Entry> entries_from(base::Slot first) const;
   // The entries through `upto` that aren't chosen yet, and that this voter hasn't accepted.
   std::vector<base::Entry> unanswered(size_t voter, base::Slot upto, size_t max_bytes) const;
@@ -50,7 +50,7 @@ class Proposer {
   base::Slot next_slot() const { return next_slot_; }
   base::Slot proposed_upto() const { return proposed_upto_; }
   base::Slot new_leader_slot() const { return new_leader_slot_; }  // 0: not proposed yet
-  // Every proposal is chosen, and none is a Reconfigure.
+  // Whether every proposal is chosen, and none of them is a Reconfigure.
   bool is_drained() const;
   void check_invariants(size_t own_index) const;
 

@@ -7,8 +7,8 @@
 
 namespace holdfast::paxos {
 
-// Counter-example to joining a question that is already sent: the leader takes the question, and
-// then grants a lock. The client that got the lock reads here. The answer is older than the grant.
+// Counter-example to sharing a query that was already sent: the leader replies to the query, and
+// then grants a lock. The lock's holder reads from this node, and doesn't see its own grant.
 uint64_t ReadIndexClient::want() {
   const bool joins =
       wanted_ > asked_ || (HF_MUTANT(read_joins_older_question) && asked_ > answered_);

@@ -1,14 +1,14 @@
 // Read index: linearizable reads on a node that doesn't lead (section 6.4 of Ongaro's
 // dissertation).
 //
-// The node asks the leader which slot it must apply before it answers. The leader waits for a
-// confirm round that began after the question arrived (P8). Then it names its chosen_upto: no
-// client has been told anything beyond that slot. For the same reason, the leader's own reads wait
-// until it has applied all that it knew to be chosen when they arrived (node/clients.cc). A reader
-// on another node may have seen those slots already.
+// The node asks the leader which slot it must apply before it serves the read. The leader waits for
+// a confirm round that began after the query arrived (P8), and replies with its chosen_upto: no
+// client has seen anything beyond that slot. Likewise, the leader's own reads wait until it has
+// applied every slot that it knew to be chosen when they arrived (node/clients.cc), because a
+// reader on another node may have seen those slots already.
 //
-// One question serves all reads that were waiting when it was sent, and only one question is under
-// way. A later read waits for the next question, because the leader's answer may be older than it.
+// One query is outstanding at a time, and serves all reads that were waiting when it was sent. A
+// later read waits for the next query, because the leader may have replied before that read began.
 #pragma once
 
 #include <cstdint>
@@ -19,21 +19,21 @@
 
 namespace holdfast::paxos {
 
-// The side of a follower or a learner.
+// The follower's or learner's side of the read index protocol.
 class ReadIndexClient {
  public:
   explicit ReadIndexClient(const Options& options)
       : heartbeat_(options.heartbeat), process_(options.process_nonce) {}
 
-  // The number of the question that a read must wait for.
+  // Returns the number of the query whose reply a new read must wait for.
   uint64_t want();
-  uint64_t answered() const { return answered_; }  // the newest number with an answer
-  base::Slot slot() const { return slot_; }        // that answer
+  uint64_t answered() const { return answered_; }  // the newest query that has a reply
+  base::Slot slot() const { return slot_; }        // the slot to apply for that query
 
-  // Call these two only while the node follows a leader.
+  // Call finish_turn() and next_tick() only while the node follows a leader.
   void finish_turn(base::NodeId leader, base::Instant now, Effects& fx);
   base::Instant next_tick() const { return asked_ > answered_ ? ask_again_at_ : base::kNever; }
-  // False: the reply answers no open question, and was ignored.
+  // Returns false, and ignores the reply, if it matches no outstanding query.
   bool on_reply(base::NodeId from, const ReadIndexReply& message);
 
  private:
@@ -45,7 +45,7 @@ class ReadIndexClient {
   base::Instant ask_again_at_ = base::kNever;
 };
 
-// The leader's side. One object serves one ballot.
+// The leader's side of the read index protocol. One object serves one ballot.
 class ReadIndexServer {
  public:
   struct Question {
@@ -54,11 +54,11 @@ class ReadIndexServer {
     base::Confirm needed;
   };
 
-  // The peer's open question covers this one: the round that it waits for began late enough.
+  // Whether the peer's pending query already covers `query`, so that no new round is needed.
   bool is_repeated(base::NodeId from, const ReadIndexQuery& query) const;
-  // The question waits until the round `needed` is confirmed. It replaces the peer's older one.
+  // Holds the query until round `needed` is confirmed. It replaces the peer's previous query.
   void add(base::NodeId from, const ReadIndexQuery& query, base::Confirm needed);
-  // Removes and returns the questions that may be answered now.
+  // Removes and returns the queries whose round is confirmed.
   std::vector<Question> take_confirmed(base::Confirm confirmed);
 
  private:

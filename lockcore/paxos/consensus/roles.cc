@@ -34,12 +34,12 @@ void Roles::become_probing(base::Instant now) {
   timer_.on_probe_sent(now);
 }
 
-// P1: the ballot is above every ballot seen, and durable before it is used. It is never used again,
-// because the promise that a restart finds in log.db is at least this high.
+// P1: the new ballot is above every ballot seen, and is durable before it is used. It is never used
+// again, because after a restart the promise in log.db is at least this high.
 void Roles::become_candidate(base::Instant now, Effects& fx) {
   HF_ASSERT(!leading_);
   const uint64_t step = HF_MUTANT(ballot_used_again) ? 0 : 1;
-  // A leader that hands over goes on with its heartbeats. They are no reason to withdraw.
+  // After a handover the old leader keeps sending heartbeats, which must not cause a withdrawal.
   const bool may_withdraw = is(Role::kProbing) && has_support();
   role_ = Role::kCandidate;
   own_ballot_ = {acceptor_.highest_round() + step, members_.self()};
@@ -80,7 +80,7 @@ void Roles::step_down(std::string_view why, base::Instant now, Effects& fx) {
 
 void Roles::follow(const Peer& leader, const base::Ballot& ballot, base::Instant now, Effects& fx) {
   HF_ASSERT(ballot >= acceptor_.promised());
-  if (ballot < leader_ballot_) return;  // a late message of an older leader is only answered
+  if (ballot < leader_ballot_) return;  // a late message from an older leader; don't follow it
   if (ballot != leader_ballot_) {
     step_down(fmt::format("saw the higher ballot {}", base::ballot_text(ballot)), now, fx);
     leader_ballot_ = ballot;
@@ -109,7 +109,7 @@ base::Ballot Roles::shown_ballot() const {
 }
 
 base::Instant Roles::followed_at(base::Instant now) const {
-  // Once a leader has applied its NewLeader, it knew every chosen slot at its last confirmed round.
+  // An active leader knew every chosen slot at the time of its last confirmed round.
   const base::Slot new_leader = leading_ ? leading_->proposer().new_leader_slot() : base::Slot{};
   if (!new_leader || log_.applied() < new_leader) return followed_at_;
   return members_.electorate().voters() == 1 ? now : leading_->rounds().confirmed_at();
@@ -120,8 +120,8 @@ bool Roles::take_change() {
   return std::exchange(reported_, present) != present;
 }
 
-// A node that missed a few heartbeats probes, and names no leader. But its leader may be at work,
-// and would propose nothing for an election timeout if this node ignored its handover.
+// A node that missed a few heartbeats is probing, and knows no leader. But its leader may still be
+// running, and would propose nothing for an election timeout if this node ignored the handover.
 bool Roles::may_take_over_from(const base::Ballot& ballot) const {
   if (leader() || HF_MUTANT(prober_ignores_handover)) return leader_ballot_ == ballot;
   return last_followed_ == ballot && acceptor_.promised() <= ballot;
@@ -132,7 +132,7 @@ void Roles::grant_permit(const base::Ballot& ballot, base::Instant now) {
   permit_until_ = now + options_.election;
 }
 
-// The promise may be lower than the permit's ballot, if this node was away at that election.
+// The promise may be lower than the permit's ballot, if this node missed that ballot's election.
 bool Roles::has_permit(base::Instant now) const {
   return permit_ && acceptor_.promised() <= permit_ && now < permit_until_;
 }
@@ -141,7 +141,7 @@ void Roles::on_quorum_lost(base::Instant now, Effects& fx) {
   constexpr std::string_view kWhy = "no quorum answered for an election timeout";
   const base::Slot new_leader = leading_->proposer().new_leader_slot();
   const base::Confirm confirmed = leading_->rounds().confirmed();
-  // If only its probes get through, it must not resume again and again.
+  // Require a new confirmed round, or a leader would resume forever if only its probes get through.
   const bool has_served =
       new_leader && log_.applied() >= new_leader && confirmed > confirmed_at_loss_;
   if (!has_served || leading_->transfers_to() || HF_MUTANT(blip_ends_ballot)) {
@@ -167,8 +167,8 @@ bool Roles::declines_probe(base::Instant now) {
   return now < declines_until_;
 }
 
-// To the other nodes, this is a leader whose messages were lost for a while. So safety doesn't
-// depend on the probe: the leader still answers nothing without a confirm round (P8).
+// To the other nodes, a resumed leader is one whose messages were lost for a while. Safety doesn't
+// depend on the probe: renewals and reads still wait for a confirm round (P8).
 void Roles::resume(base::Instant now, Effects& fx) {
   HF_ASSERT(is_dormant());
   HF_ASSERT(acceptor_.promised() == own_ballot_);
@@ -186,7 +186,8 @@ bool Roles::may_leader_resume(base::Instant now) const {
          now - followed_at_ < options_.election * kDormantElections;
 }
 
-// Once a Prepare is out, other nodes may have promised the ballot, and the old leader is lost.
+// The lowest promise to which this node could still withdraw (P14). Once it has sent a Prepare,
+// other nodes may have promised its ballot, so the old leader can't resume anyway.
 const base::Ballot& Roles::binding_promise() const {
   const bool may_withdraw =
       phase1_ && !phase1_->has_sent_prepares() && !HF_MUTANT(unwritten_ballot_deposes);

@@ -4,11 +4,11 @@
 //                  |          |           ^
 //                  +-- hand-over permit --+          step_down(): any later role -> follower
 //
-// Each role has its own state, which exists only while the node has that role: the answers to the
-// probe, a Phase1, or a Leader. handlers/election.h decides when a role changes.
+// Each role has its own state, which exists only while the node has that role: the replies to the
+// probe, a Phase1, or a Leader. handlers/election.h decides when the role changes.
 //
-// One exception (P14): a leader that loses its quorum becomes dormant. It has the role of a probing
-// node, but keeps its ballot and its Leader, and resumes if a quorum has promised nothing higher.
+// The exception (P14) is a leader that loses its quorum and becomes *dormant*. Its role is probing,
+// but it keeps its ballot and its Leader, and resumes if a quorum has promised no higher ballot.
 #pragma once
 
 #include <cstddef>
@@ -25,7 +25,7 @@
 
 namespace holdfast::paxos {
 
-// A leader stays dormant for at most so many election timeouts.
+// The longest time that a leader stays dormant, in election timeouts.
 constexpr int64_t kDormantElections = 20;
 
 class Roles {
@@ -40,23 +40,23 @@ class Roles {
         timer_(timer) {}
 
   // -- the changes
-  // The cell is founded. `soon`: the node doesn't wait a whole timeout before it probes.
+  // Becomes a follower of a bootstrapped cell. With `soon`, it probes before a full timeout passes.
   void start(bool soon, base::Instant now);
   void become_probing(base::Instant now);
   void become_candidate(base::Instant now, Effects& fx);
   void become_leader(const EntriesBySlot& reported, base::Instant now, Effects& fx);
   // Becomes a follower without a leader. A leader logs `why`.
   void step_down(std::string_view why, base::Instant now, Effects& fx);
-  // A leader's message arrived, and its ballot is not below the promise.
+  // Follows the sender of a leader's message. `ballot` must not be below this node's promise.
   void follow(const Peer& leader, const base::Ballot& ballot, base::Instant now, Effects& fx);
-  // A follower stops naming a leader that it no longer hears.
+  // Clears the leader that this follower no longer hears from.
   void forget_leader(base::Instant now);
   void on_peer_lost(base::NodeId peer, base::Instant now);
 
   // -- the present role
   Role role() const { return role_; }
   bool is(Role role) const { return role_ == role; }
-  // nullptr in every other role. A change of role invalidates the pointer.
+  // candidate() and leading() return nullptr in other roles. A role change invalidates the pointer.
   Phase1* candidate() { return phase1_ ? &*phase1_ : nullptr; }
   const Phase1* candidate() const { return phase1_ ? &*phase1_ : nullptr; }
   Leader* leading() { return is(Role::kLeader) ? &*leading_ : nullptr; }
@@ -68,17 +68,17 @@ class Roles {
   base::NodeId leader() const { return leader_ballot_.node; }
   base::Ballot shown_ballot() const;                   // see Replica::ballot()
   base::Instant followed_at(base::Instant now) const;  // see Replica::followed_at()
-  // True: the role, the leader or the shown ballot has changed since the last call.
+  // Returns true if the role, the leader or the shown ballot has changed since the last call.
   bool take_change();
 
   // -- the probe (P7)
   void add_supporter(size_t voter) { supporters_.add(voter); }
   bool has_support() const { return members_.electorate().is_quorum(supporters_); }
-  // Only the last leader that this node followed may hand over. A deposed one would unseat a
-  // working one.
+  // Only the last leader that this node followed may hand over to it. A deposed leader's TakeOver
+  // would otherwise unseat the current leader.
   bool may_take_over_from(const base::Ballot& ballot) const;
-  // The leader of `ballot` lets this node skip the probe. The permit ends when a higher ballot is
-  // promised, or after an election timeout, when that leader resumes its work.
+  // The leader of `ballot` permits this node to skip the probe. The permit expires when a higher
+  // ballot is promised, or after an election timeout, when that leader resumes proposing.
   void grant_permit(const base::Ballot& ballot, base::Instant now);
   bool has_permit(base::Instant now) const;
   void use_permit() { permit_ = {}; }
@@ -88,18 +88,18 @@ class Roles {
   void on_quorum_lost(base::Instant now, Effects& fx);
   bool is_dormant() const { return is(Role::kProbing) && leading_; }
   base::Instant dormant_until() const { return dormant_until_; }
-  // Another node's probe has come. True: this dormant leader says no, because the network may be
-  // back. It does so for one election timeout, since the other node may need its vote.
+  // Returns true if this node is a dormant leader that declines a probe, because the network may
+  // have recovered. It declines for only one election timeout, as the prober may need its vote.
   bool declines_probe(base::Instant now);
   void resume(base::Instant now, Effects& fx);
-  // The leader that this node followed last is silent, but may be dormant.
+  // Whether the leader that this node last followed, although silent, may be dormant and resume.
   bool may_leader_resume(base::Instant now) const;
-  // A candidate that still writes its ballot withdraws it, to follow the leader of `ballot`.
+  // A candidate that is still writing its ballot withdraws it, to follow the leader of `ballot`.
   void withdraw_for(const base::Ballot& ballot, base::Instant now, Effects& fx);
-  // The rival steps down when it hears that. If this candidate withdrew too, no node would lead.
+  // A rejected rival steps down, so this candidate must no longer withdraw, or no node would lead.
   void on_rival_rejected() { earlier_promise_ = acceptor_.promised(); }
-  // For the answer to a probe. A rival should outbid a ballot that is still being written, but the
-  // dormant leader need not give up for it.
+  // The promise to report in a ProbeReply. A rival should outbid a ballot that is still being
+  // written, but a dormant leader need not step down for one that can still be withdrawn.
   const base::Ballot& promise_shown_to(const base::Ballot& asker) const {
     return asker == last_followed_ ? binding_promise() : acceptor_.promised();
   }
@@ -125,7 +125,7 @@ class Roles {
   std::optional<Leader> leading_;  // kLeader, or dormant
   base::Ballot earlier_promise_;   // kCandidate: the promise to which it may withdraw
   base::Instant dormant_until_, declines_until_;
-  base::Confirm confirmed_at_loss_;  // the last round before this leader became dormant
+  base::Confirm confirmed_at_loss_;  // the last confirmed round before this leader became dormant
   base::Instant followed_at_;
   base::Ballot permit_;
   base::Instant permit_until_;

@@ -8,9 +8,10 @@ namespace holdfast::paxos {
 
 namespace {
 
-// The election then costs about a tenth of the time that the stall has cost already.
+// At this ratio, an election's three writes take about a tenth as long as the stall so far.
 constexpr int64_t kTimesFaster = 32;
-// If a voter has been silent for so long, and a follower still hears it, only a link is broken.
+// A voter that is silent for this long, while a follower still hears it, is assumed to be running
+// and only cut off from this leader.
 constexpr int64_t kOutOfReachElections = 2 * kHeardElections;
 
 }  // namespace
@@ -33,7 +34,7 @@ bool StallWatch::is_much_faster(const Peer& voter, base::Instant now) const {
   const auto found = timings_.find(voter.id);
   if (found == timings_.end() || found->second.asked_at == base::kNever) return false;
   const Timing& timing = found->second;
-  // A leader that can't make a test write has only the votes for its last proposal to go by.
+  // A leader that can't make a test write must rely on the votes for its last proposal.
   const bool can_test = proposer_.can_propose() && log_.applied() >= proposer_.new_leader_slot() &&
                         !HF_MUTANT(votes_before_stall_count);
   const bool is_recent = timing.asked_at >= gate_.hangs_at() ||
@@ -45,8 +46,8 @@ bool StallWatch::is_much_faster(const Peer& voter, base::Instant now) const {
   return now - *gate_.oldest() >= std::min(theirs * kTimesFaster, theirs + kLongestWrite);
 }
 
-// A fit voter that hears a quorum of fit voters. Voters out of this leader's reach count as fit,
-// because it can't test them.
+// Returns a voter that satisfies `is_fit` and can reach a quorum of such voters, or nullptr. Voters
+// that this leader can't reach count toward that quorum, because it can't test them.
 template <class IsFit>
 const Peer* StallWatch::find_with_quorum(base::Instant now, IsFit is_fit) const {
   const auto is_ready = [&](const Peer& peer) {
@@ -73,7 +74,7 @@ const Peer* StallWatch::find_with_quorum(base::Instant now, IsFit is_fit) const 
 bool StallWatch::wants_test_write(base::Instant now) const {
   if (!gate_.hangs(now) || proposer_.has_unsent() || HF_MUTANT(no_test_write)) return false;
   if (last_sent_at_ >= gate_.hangs_at() && now - last_sent_at_ < election_) return false;
-  // A voter that is still writing needs no test, which would only make its queue longer.
+  // A voter that is still writing needs no test write, which would only lengthen its queue.
   const auto is_idle = [this](const Peer& voter) {
     return std::max(voter.accepted, log_.chosen_upto()) >= proposer_.proposed_upto();
   };

@@ -1,14 +1,14 @@
 // StallWatch: decides whether a leader whose disk stalls should resign (L4). One object serves one
 // ballot. Safety doesn't depend on it.
 //
-// Renewals need no disk, but an election needs three writes in a row, and no lease is renewed
-// meanwhile. So the leader resigns only for a quorum of other voters that write much faster than
-// it does. It times their votes to find out. It sits out a hiccup: each new leader gives every
-// lease its full TTL (L1), so frequent elections would keep a dead holder's lock for ever.
+// Renewals don't wait for disk writes, but an election needs three sequential writes, during which
+// no lease is renewed. So the leader resigns only if a quorum of other voters writes much faster
+// than it does, which it measures by timing their votes. It doesn't resign for a brief stall: each
+// new leader resets every lease's TTL (L1), so frequent elections would keep dead holders' locks.
 //
 // Only votes for proposals made while the disk hangs count. Counter-example: shared storage stops
-// just after the followers have written a slot, and before the leader has. They seem fast, but none
-// of them could write a promise. So an idle leader proposes an empty batch, as a test write.
+// after the followers have written a slot, but before the leader has. The followers seem fast, but
+// none could write a promise. To get such votes, an idle leader proposes an empty *test write*.
 #pragma once
 
 #include <map>
@@ -33,20 +33,20 @@ class StallWatch {
         proposer_(proposer),
         leads_since_(now) {}
 
-  // The voter was sent new proposals, through the newest one.
+  // The voter has been sent all proposals, including some that are new to it.
   void on_sent(base::NodeId voter, base::Instant now);
   void on_vote(const Peer& from, base::Instant now);
 
   bool wants_test_write(base::Instant now) const;
-  // The voter that should lead instead. nullptr: this leader stays.
+  // The voter that should take over. nullptr: this leader should not resign.
   const Peer* successor(base::Instant now) const;
 
  private:
-  // One vote of each voter is timed at a time.
+  // Measures a voter's latency, for one vote at a time.
   struct Timing {
     base::Slot awaited;  // 0: none
     base::Instant awaited_since;
-    base::Instant asked_at = base::kNever;  // of the last timed vote that has come
+    base::Instant asked_at = base::kNever;  // when the last completed measurement began
     base::Duration took;
   };
 

@@ -17,7 +17,7 @@ bool Transfer::is_time_to_send(base::Instant now) {
   return true;
 }
 
-// A TakeOver that is overdue waits for votes, not for a tick.
+// An overdue TakeOver is waiting for proposals to be chosen, so it needs no tick.
 base::Instant Transfer::next_tick(base::Instant now) const {
   return send_at_ > now ? std::min(send_at_, until_) : until_;
 }
@@ -31,7 +31,7 @@ const Peer* Successors::best() const {
   for (const Peer& peer : members.peers()) {
     if (!members.is_voter(peer.id) || members.presence(peer.id, now) != Presence::kVotes) continue;
     if (clocks.is_unfit(peer.id) || space.is_unfit(peer.id)) continue;
-    // A voter with a slow disk knows what is chosen too, but its votes are behind.
+    // Break ties by accepted slot: a voter with a slow disk knows what is chosen, but votes late.
     if (found == nullptr ||
         std::pair(lag_of(peer), found->accepted) < std::pair(lag_of(*found), peer.accepted)) {
       found = &peer;

@@ -1,8 +1,8 @@
 // Leadership transfer (P7): the leader hands over to another voter.
 //
 // The leader stops proposing, and waits until all its proposals are chosen. Then it sends TakeOver,
-// which lets the successor start phase 1 without a probe. The old leader still leads and confirms
-// until it promises the new ballot. If that doesn't happen in time, it proposes again.
+// which lets the successor start phase 1 without a probe. The old leader keeps confirming rounds
+// until it promises the new ballot. If that doesn't happen in time, it resumes proposing.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ class Transfer {
 
   base::NodeId to() const { return to_; }
   bool has_failed(base::Instant now) const { return now >= until_; }
-  // True: send TakeOver now. It is repeated once per heartbeat.
+  // Returns true if TakeOver should be sent now. It is resent once per heartbeat interval.
   bool is_time_to_send(base::Instant now);
   base::Instant next_tick(base::Instant now) const;
 
@@ -34,7 +34,7 @@ class Transfer {
   base::Instant send_at_, until_;
 };
 
-// Which peers could take over from this leader now.
+// Determines which peers could take over from this leader now.
 struct Successors {
   const Membership& members;
   const ClockWatch& clocks;
@@ -44,9 +44,9 @@ struct Successors {
 
   // The suitable voter that lags least. nullptr: there is none.
   const Peer* best() const;
-  // Why `to` can't take over, or nullopt if it can. 0 stands for "best() found none".
+  // Returns why `to` can't take over, or nullopt if it can. Pass 0 if best() found no voter.
   std::optional<base::Error> check(base::NodeId to) const;
-  // The number of chosen slots that the peer hasn't accepted.
+  // The number of chosen slots above the last one that the peer has accepted or knows to be chosen.
   uint64_t lag_of(const Peer& peer) const;
 };
 

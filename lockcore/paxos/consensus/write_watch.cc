@@ -8,10 +8,10 @@ namespace holdfast::paxos {
 
 namespace {
 
-// A learner shows its progress only by its record, which takes two writes in a row, and each may
-// wait for the one before it.
+// A learner shows progress only by recording a slot. That takes two sequential writes, and each may
+// have to wait for an earlier write.
 constexpr int64_t kWritesUntilStalled = 4;
-// A learner also waits for up to a second before it records.
+// The minimum stall includes the second for which a learner may wait before it records a slot.
 constexpr auto kLeastStall = kLongestHiccup + base::Duration::from_ms(1'000);
 
 }  // namespace
@@ -36,7 +36,7 @@ bool WriteWatch::is_stalled(base::NodeId member, Sample sample, base::Instant no
   Progress progress = noted->second;
   progress.advance(sample, now);
 
-  // A member of an older build reports no write. Its disk may be as slow as the leader's.
+  // An older build doesn't report its write time, so allow for a disk as slow as the leader's.
   const auto own = progress_.find(self_);
   base::Duration usual = std::max(progress.took, progress.reported);
   if (own != progress_.end()) usual = std::max(usual, own->second.took);

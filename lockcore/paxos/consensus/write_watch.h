@@ -2,12 +2,12 @@
 // serves one ballot. It decides when a membership change stops waiting for a member's test write,
 // and is refused (P9). A member that isn't stalled may still have a hung disk.
 //
-// A node with a hung disk still responds to heartbeats, so only its progress tells. A member *owes*
-// a write while it has not stored everything that it was given. It is stalled when it owes one, and
-// has stored nothing for much longer than its previous write took. A member that owes nothing is
-// never stalled, however long the cell has been idle, and neither is one that is steadily slow.
+// A node with a hung disk still responds to heartbeats, so only its write progress reveals the
+// hang. A member *owes* a write while it has not stored everything that it was sent. It is stalled
+// if it owes a write, and has stored nothing for much longer than its previous write took. So
+// neither an idle member nor a consistently slow one counts as stalled.
 //
-// Each member reports how long its previous write took, because a new ballot has timed none yet.
+// Each member reports how long its previous write took, because a new ballot has no measurements.
 // Counter-example: a follower's fsync takes 3 s, and one change directly follows another. Its first
 // vote in the new ballot waits for the write of its promise, and so arrives only after 6 s.
 #pragma once
@@ -22,17 +22,17 @@ namespace holdfast::paxos {
 
 class WriteWatch {
  public:
-  // How far one member's disk has come.
+  // One member's write progress.
   struct Sample {
     uint64_t stored = 0;  // grows with each completed write
     bool owes = false;
-    base::Duration last_write = {};  // as the member has measured it; 0: it doesn't say
+    base::Duration last_write = {};  // as measured by the member; 0: not reported
   };
 
   explicit WriteWatch(base::NodeId self) : self_(self) {}
 
   void note(base::NodeId member, Sample sample, base::Instant now);
-  // The member is unreachable. That time says nothing about its disk.
+  // Call this for an unreachable member, whose lack of progress says nothing about its disk.
   void forget(base::NodeId member) { progress_.erase(member); }
   bool is_stalled(base::NodeId member, Sample sample, base::Instant now) const;
 
@@ -41,8 +41,8 @@ class WriteWatch {
     void advance(Sample sample, base::Instant now);
 
     uint64_t stored = 0;
-    base::Instant owes_since = base::kNever;  // or since `stored` grew; kNever: it owes nothing
-    base::Duration took = {};                 // the last write that it owed
+    base::Instant owes_since = base::kNever;  // reset when `stored` grows; kNever: nothing is owed
+    base::Duration took = {};                 // the duration of the last write that it owed
     base::Duration reported = {};             // Sample::last_write
   };
 

@@ -12,8 +12,8 @@ namespace holdfast::paxos::election {
 
 namespace {
 
-// A node doesn't ask for promises while it can't give its own: its disk stalls, or it mends (P11).
-// It must also know the voters of the next slot (P9).
+// A node doesn't run for leader while it can't write its own promise, because its disk is stalled
+// or it is repairing corrupt data (P11). It must also know the voters for the next slot (P9).
 bool can_run(const ReplicaState& s) {
   return !s.disk_stalled() && !s.mends() && s.members.is_current(s.log);
 }
@@ -23,7 +23,7 @@ bool can_start_from_handover(const ReplicaState& s) {
          can_run(s) && !s.clocks.stands_back(s.now);
 }
 
-// How long the nearest quorum takes to answer. Zero: not known.
+// The round-trip time to the nearest quorum. Zero: unknown.
 //
 // Each peer gets a ClockQuery once per election timeout. One that has stopped responding is left
 // out: a paused leader's last round trip may date from before the network became slow.
@@ -44,7 +44,7 @@ base::Duration quorum_round_trip(const ReplicaState& s) {
 void run_if_supported(ReplicaState& s, Effects& fx) {
   if (!s.roles.has_support()) return;
   if (s.roles.is_dormant()) return s.roles.resume(s.now, fx);
-  // P9: if a Reconfigure waits to be applied, the node probes again afterwards.
+  // P9: if a Reconfigure has yet to be applied, the node probes again after applying it.
   if (s.members.is_current(s.log)) s.roles.become_candidate(s.now, fx);
 }
 
@@ -67,24 +67,25 @@ void on_timeout(ReplicaState& s, Effects& fx) {
   if (!s.members.self_votes()) return s.roles.forget_leader(s.now);
   if (s.roles.is_dormant()) {
     if (s.now >= s.roles.dormant_until()) return s.roles.step_down("", s.now, fx);
-    // P14: heartbeats would keep the others from replacing a leader that only can't hear.
+    // P14: send probes instead of heartbeats. If this node can send but not receive, heartbeats
+    // would keep the other nodes from replacing it.
     send_probes(s, fx);
     return s.timer.set_deadline(s.now + s.options.heartbeat);
   }
   if (const Phase1* phase1 = s.roles.candidate()) {
-    // Its own disk is still writing the ballot, and would take as long for the next one.
+    // The candidate is still writing its ballot. Keep waiting: a new one would take just as long.
     if (!phase1->has_sent_prepares() && !HF_MUTANT(slow_ballot_given_up)) {
       return s.timer.set_deadline(s.now + s.options.election);
     }
-    // When the ballot began, the measured round trips could be older than the probe's. By now each
-    // supporter has also answered a ClockQuery that was sent after the probe.
+    // Check the round trips only now, because those known at the ballot's start could predate the
+    // probe. By now each supporter has also replied to a ClockQuery that was sent after the probe.
     s.timer.allow_for(quorum_round_trip(s));
     if (s.now < s.timer.deadline()) return;
     s.timer.on_ballot_timed_out();
     s.roles.step_down("", s.now, fx);
   }
   if (!can_run(s)) return s.timer.set_deadline(s.now + s.options.heartbeat);
-  // L6: leases might end early by this node's clock, so it lets the others lead.
+  // L6: this node's clock might expire leases early, so it lets the other nodes lead.
   if (s.clocks.stands_back(s.now)) {
     s.roles.step_down("", s.now, fx);  // it may be probing
     return s.roles.forget_leader(s.now);
@@ -92,19 +93,19 @@ void on_timeout(ReplicaState& s, Effects& fx) {
   probe(s, fx);
 }
 
-// Leads if a quorum has promised, and this node has every slot that they know to be chosen.
+// Becomes the leader if a quorum has promised, and this node has every slot they know to be chosen.
 void try_to_lead(ReplicaState& s, Phase1& phase1, Effects& fx) {
   if (!phase1.is_ballot_durable(s.gate)) return;
   const std::optional<Phase1::Answer> furthest = phase1.furthest_of_quorum(s.members);
   if (!furthest) return;
   const base::Slot chosen_upto = s.log.chosen_upto();
   if (furthest->chosen_upto > chosen_upto && !HF_MUTANT(chosen_not_fetched)) {
-    // P3: the promise left out the chosen slots, so they are fetched.
+    // P3: a promise omits the slots that its sender knows to be chosen, so fetch them.
     if (furthest->first_retained <= chosen_upto.next()) {
       s.timer.on_candidate_lags(s.now);
       return s.catch_up.fetch_from(furthest->from, furthest->chosen_upto);
     }
-    // P6: the voter has trimmed them. They are chosen, so nothing may be proposed there.
+    // P6: the voter has trimmed the missing slots. They are chosen, so this node can't lead yet.
     s.snapshot_receiver.request(*s.members.find(furthest->from), s.members, chosen_upto, s.now, fx);
     return s.roles.step_down("", s.now, fx);
   }
@@ -117,12 +118,12 @@ void try_to_lead(ReplicaState& s, Phase1& phase1, Effects& fx) {
 
 void on_probe(ReplicaState& s, const Peer& from, const Probe& message, Effects& fx) {
   if (!is_ballot_of(from.id, message.ballot)) return;
-  // P7: a leader without a quorum steps down within an election timeout, and a candidate without
-  // promises gives up too. Until then both count as working.
+  // P7: say no while this node hears a leader, or is itself a leader or a candidate. A leader or
+  // candidate without a quorum soon gives up, so it can't block elections for long.
   const bool has_leader = s.roles.has_own_ballot() || s.timer.hears_leader(s.now);
-  // The asker would wait in vain for a promise that waits for a dead disk or for mending (P11).
+  // Say no if the promise would never come, because the disk is dead or data needs repair (P11).
   const bool can_promise = !s.gate.is_dead(s.now) && s.mending.may_accept(s.members, s.log);
-  // P14: the old leader needs no write to resume, and a new one would wait for this disk.
+  // P14: prefer a dormant leader. It resumes without a write, whereas an election needs the disks.
   const bool awaits_leader =
       s.roles.declines_probe(s.now) || (s.gate.hangs(s.now) && s.roles.may_leader_resume(s.now));
   const bool yes = (!has_leader && !awaits_leader && can_promise) || HF_MUTANT(probe_always_yes);
@@ -182,7 +183,7 @@ void start_from_handover(ReplicaState& s, Effects& fx) {
 void on_caught_up(ReplicaState& s, Effects& fx) {
   Phase1* phase1 = s.roles.candidate();
   if (phase1 == nullptr) return;
-  s.timer.postpone_to(s.now + s.timer.patience());  // it makes progress
+  s.timer.postpone_to(s.now + s.timer.patience());  // the candidate is making progress
   try_to_lead(s, *phase1, fx);
 }
 

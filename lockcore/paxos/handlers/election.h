@@ -14,7 +14,7 @@ void on_reject(ReplicaState& s, const Reject& message, Effects& fx);
 
 // Starts phase 1 without a probe, if a leader has handed over to this node and it can lead.
 void start_from_handover(ReplicaState& s, Effects& fx);
-// The node has learnt more chosen slots, which a candidate may have been waiting for.
+// The node has learned more chosen slots, which a candidate may have been waiting for.
 void on_caught_up(ReplicaState& s, Effects& fx);
 
 void on_written(ReplicaState& s, Effects& fx);

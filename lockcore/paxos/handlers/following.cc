@@ -14,7 +14,8 @@ namespace holdfast::paxos::following {
 
 namespace {
 
-// The leader of `ballot` says "chosen through `upto`". The slots that P5 doesn't cover are fetched.
+// Handles "chosen through `upto`" from the leader of `ballot`. Slots that this node didn't accept
+// in that ballot are fetched (P5).
 void learn_chosen(ReplicaState& s, const base::Ballot& ballot, base::Slot upto) {
   s.log.take_chosen(ballot, upto);
   s.catch_up.on_chosen_elsewhere(ballot.node, upto, s.log.chosen_upto(), s.now);
@@ -46,12 +47,12 @@ void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effec
     s.roles.step_down("promised the higher ballot " + base::ballot_text(message.ballot), s.now, fx);
     s.acceptor.promise(message.ballot);
   } else if (s.roles.leader_ballot() == message.ballot) {
-    return;  // a late copy: the sender already leads in this ballot
+    return;  // a late duplicate: the sender already leads in this ballot
   }
   // The candidate may need longer than an election timeout to receive all promises.
   s.timer.on_heard(from, s.now);
   if (message.from != kNoSlots) return s.acceptor.answer_prepare(from.id, message, fx);
-  // P7: the promise waits for this disk. Another ballot would only add another write.
+  // P7: tell the candidate that the promise is still being written, so that it keeps its ballot.
   if (s.gate.held() != 0 && !s.gate.is_dead(s.now) && !HF_MUTANT(slow_promise_unannounced)) {
     fx.send(from.id, heartbeat_reply(s, message.ballot, {}));
   }
@@ -63,8 +64,8 @@ void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx) {
   for (const base::Entry& entry : message.entries) {
     if (!well_formed(entry) || entry.ballot != ballot) return;
   }
-  // P11: a node that mends doesn't vote. But its promise is intact, so it may echo the counter
-  // (P8). And the chosen slots may be the ones that it needs.
+  // P11: a node that is repairing corrupt data treats an Accept as a heartbeat. It can't vote, but
+  // its promise is intact, so it may echo the counter (P8). It also needs to learn what is chosen.
   if (!s.mending.may_accept(s.members, s.log) && !HF_MUTANT(accepts_while_mending)) {
     return on_heartbeat(s, from, {ballot, chosen_upto, message.confirm}, fx);
   }
@@ -93,7 +94,7 @@ void on_take_over(ReplicaState& s, const Peer& from, const TakeOver& message, Ef
   if (!is_ballot_of(from.id, message.ballot) || !s.roles.may_take_over_from(message.ballot)) return;
   learn_chosen(s, message.ballot, message.chosen_upto);
   s.roles.grant_permit(message.ballot, s.now);
-  // P9: the new slots may have to be applied first. Then the next tick uses the permit.
+  // P9: if newly chosen slots must be applied first, a later tick uses the permit.
   election::start_from_handover(s, fx);
 }
 
@@ -107,8 +108,8 @@ void on_receiving(ReplicaState& s, const Peer& from, base::Instant until, Effect
   if (!s.roles.is(Role::kFollower) || s.timer.heard_from() != from.id) return;
   s.timer.on_slow_link(until);
   s.timer.on_heard(from, s.now);
-  // The long message may be the first one from a candidate that has won. The shown ballot is then
-  // the promised one.
+  // The large message may be the first one from a candidate that has just won. No leader is known
+  // then, so shown_ballot() is the promised ballot.
   HeartbeatReply reply = heartbeat_reply(s, s.roles.shown_ballot(), {});
   reply.is_receiving = true;
   fx.send(from.id, reply);

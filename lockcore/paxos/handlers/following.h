@@ -1,5 +1,5 @@
 // The handlers of messages from a leader or a candidate. Each checks the ballot, lets the Acceptor
-// answer (P2), and learns what the message says is chosen (P5).
+// reply (P2), and learns which slots the message reports as chosen (P5).
 #pragma once
 
 #include "lockcore/paxos/handlers/replica_state.h"
@@ -11,7 +11,8 @@ void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx);
 void on_heartbeat(ReplicaState& s, const Peer& from, const Heartbeat& message, Effects& fx);
 void on_take_over(ReplicaState& s, const Peer& from, const TakeOver& message, Effects& fx);
 void on_read_index_reply(ReplicaState& s, const Peer& from, const ReadIndexReply& message);
-// More bytes of a long message have arrived. It is awaited until `until` (members/slow_link.h).
+// More bytes of a large message have arrived. Wait for the rest until `until`
+// (members/slow_link.h).
 void on_receiving(ReplicaState& s, const Peer& from, base::Instant until, Effects& fx);
 
 }  // namespace holdfast::paxos::following

@@ -20,7 +20,7 @@ void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& messa
   if (message.is_receiving && leader->on_slow_link(from, s.now)) {
     s.timer.on_slow_link(s.now + slow_link_patience(s.options));
   }
-  // A follower may know more chosen slots than the quorum of phase 1 did, and no longer vote there.
+  // A follower may know more chosen slots than phase 1 found, and may ignore Accepts for them.
   s.catch_up.on_chosen_elsewhere(from.id, message.chosen_upto, s.log.chosen_upto(), s.now);
   leader->on_echo(from.id, message.confirm, s.now);
 }
@@ -34,7 +34,7 @@ void on_tick(ReplicaState& s, Effects& fx) {
   }
   if (HF_MUTANT(shared_stall_deposes) && s.disk_stalled()) return s.roles.step_down("", s.now, fx);
   if (const Peer* successor = leader->stalls().successor(s.now)) {
-    // L4: an orderly transfer would wait for proposals that may need the stalled disk.
+    // L4: skip the orderly transfer, which would wait for proposals that may need the stalled disk.
     fx.send(successor->id, TakeOver{s.roles.own_ballot(), s.log.chosen_upto()});
     return s.roles.step_down(
         "its disk has not finished a write in time, and a majority writes faster", s.now, fx);
@@ -62,7 +62,7 @@ std::optional<base::Error> hand_over(ReplicaState& s, base::NodeId to, Effects& 
   return std::nullopt;
 }
 
-// If no voter can take over, the node leads on, and the watch asks again later.
+// If no voter can take over, this node remains the leader, and retries the handover later.
 void tend_transfer(ReplicaState& s, Effects& fx) {
   Leader* leader = s.roles.leading();
   if (leader == nullptr) return;

@@ -10,14 +10,15 @@
 namespace holdfast::paxos::leading {
 
 void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& message);
-// Steps down if the leader has lost its quorum, or if one does better without its disk. Otherwise
-// sends what is due.
+// Gives up leadership if the quorum is lost (P14), or if this node's disk hangs and a quorum of
+// other voters writes faster (L4). Otherwise sends the messages that are due.
 void on_tick(ReplicaState& s, Effects& fx);
 
 Successors successors(const ReplicaState& s);
-// Starts a transfer to this voter, or to the best one if `to` is 0. Returns why it can't.
+// Starts a transfer to `to`, or to the best voter if `to` is 0. Returns an error if it can't.
 std::optional<base::Error> hand_over(ReplicaState& s, base::NodeId to, Effects& fx);
-// Hands over if this node's clock is odd or its disk is full, and ends a transfer that has failed.
+// Hands over if this node's clock rate is wrong or its disk is nearly full. Abandons a transfer
+// that has timed out.
 void tend_transfer(ReplicaState& s, Effects& fx);
 
 }  // namespace holdfast::paxos::leading

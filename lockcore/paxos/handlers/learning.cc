@@ -26,9 +26,9 @@ CatchUp::Position position(const ReplicaState& s) {
           .snapshot_bytes = snapshot.total_bytes()};
 }
 
-// The entry was, or may have been, chosen in a higher ballot than this node's own.
-// Counter-example to leading on: we proposed x at that slot in ballot 2, and others chose y in
-// ballot 3. If we now said "chosen through here" in ballot 2, a follower would apply its x (P5).
+// Whether the fetched entry was, or may have been, chosen in a ballot above this node's own, so
+// that it must step down. Counter-example: it proposed x for the slot in ballot 2, and others chose
+// y in ballot 3. If it now reported the slot as chosen in ballot 2, a follower would apply x (P5).
 bool deposes_us(const ReplicaState& s, const base::Entry& entry) {
   if (s.roles.is_dormant()) return true;
   if (s.roles.has_own_ballot() && entry.ballot > s.roles.own_ballot()) return true;
@@ -36,7 +36,7 @@ bool deposes_us(const ReplicaState& s, const base::Entry& entry) {
   return leader != nullptr && entry.slot >= leader->proposer().next_slot();
 }
 
-// Stores the chosen entries that continue the log. False: the process must end.
+// Stores the chosen entries that extend the log. Returns false if the process must exit.
 bool learn(ReplicaState& s, const std::string& source, std::vector<base::Entry> entries,
            Effects& fx) {
   for (base::Entry& entry : entries) {
@@ -95,7 +95,7 @@ bool install_snapshot(ReplicaState& s, base::SnapshotId id, const std::string& s
 void on_written(ReplicaState& s, Effects& fx) {
   SnapshotReceiver& snapshot = s.snapshot_receiver;
   if (!snapshot.install_write() || !s.gate.is_durable(snapshot.install_write())) return;
-  // A node that lags this much leads only by accident, and its ballot has decided nothing.
+  // A node this far behind can lead only by accident, and its ballot can't have decided anything.
   if (!s.roles.is(Role::kFollower))
     s.roles.step_down("a snapshot replaced this node's state", s.now, fx);
   s.log.finish_install(snapshot.slot());
@@ -131,9 +131,9 @@ void finish_turn(ReplicaState& s, Effects& fx) {
 void trim_log(ReplicaState& s) {
   if (s.snapshot_receiver.install_write()) return;
   s.log.trim_below(s.mending.take_trim_point(s.log));
-  if (!s.gate.is_open()) return;  // the usual trimming isn't worth a write of its own
-  // A connected member continues from its recorded slot, even after a restart. Until the leader has
-  // heard that slot, the member may need the whole log.
+  if (!s.gate.is_open()) return;  // routine trimming isn't worth a separate write
+  // A connected member never needs slots that it has recorded, even after a restart. Until it has
+  // reported its recorded slot to the leader, it may need the whole log.
   base::Slot needed = std::min(s.log.recorded().next(), s.snapshot_sender.first_needed());
   if (s.roles.is(Role::kLeader)) {
     for (const Peer& peer : s.members.peers()) {

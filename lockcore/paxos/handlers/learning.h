@@ -1,5 +1,5 @@
-// The handlers that bring a node up to date, in any role: fetched entries, snapshots (P6) and
-// mending (P11). They also trim the log (S3).
+// The handlers that bring a node up to date, in any role: fetched entries, snapshots (P6) and the
+// repair of corrupt data (P11). They also trim the log (S3).
 #pragma once
 
 #include <string>
@@ -19,7 +19,7 @@ void on_log_damaged(ReplicaState& s, base::Slot slot, Effects& fx);
 void on_written(ReplicaState& s, Effects& fx);
 void on_tick(ReplicaState& s, Effects& fx);
 void finish_turn(ReplicaState& s, Effects& fx);
-// Call this last in a turn. The old rows go with the turn's write, if there is one.
+// Call this last in a turn, so that the turn's write, if there is one, also deletes the old rows.
 void trim_log(ReplicaState& s);
 base::Instant next_tick(const ReplicaState& s);
 

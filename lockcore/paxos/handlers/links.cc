@@ -13,12 +13,11 @@ namespace holdfast::paxos::links {
 
 namespace {
 
-// Forgets the facts that only the peer's former process knew. docs/internals/protocol.md ("What
-// falls back at a restart") lists them. `accepted` and `mark` stay, because they describe the
-// peer's disk.
+// Forgets what held only for the peer's previous process (see "What a node forgets at a restart" in
+// docs/internals/protocol.md). `accepted` and `mark` are kept, because they describe its disk.
 void on_peer_restarted(ReplicaState& s, Peer& peer) {
   peer.chosen = peer.applied = peer.recorded = {};
-  // The new process may be mending. It must answer once before the leader counts on its vote.
+  // The new process may be repairing data, so it must reply before the leader counts on its vote.
   peer.heard_at = base::kNever;
   peer.state_health.reset();
   s.clocks.on_peer_restarted(peer.id);
@@ -33,9 +32,9 @@ void warn_of_timers(const ReplicaState& s, const Hello& hello, Effects& fx) {
   fx.warn("timers don't fit: " + trouble + ". Give all nodes the same --heartbeat and --election");
 }
 
-// Messages on the old link may be lost, so each role repeats its open request.
+// Messages on the old link may have been lost, so each role resends its outstanding request.
 void on_peer_admitted(ReplicaState& s, const Peer& peer, Effects& fx) {
-  const base::NodeId id = peer.id;  // founding may rebuild the peers
+  const base::NodeId id = peer.id;  // copied, because bootstrapping may rebuild the peer list
   s.founding.on_peer_admitted(peer, s.now, fx);
   if (s.roles.is(Role::kProbing)) {
     fx.send(id, Probe{s.roles.own_ballot()});
@@ -115,16 +114,15 @@ void on_clock_query(const ReplicaState& s, const Peer& from, const ClockQuery& m
 }
 
 void on_clock_reply(ReplicaState& s, Peer& from, const ClockReply& message) {
-  // A moment in the future belongs to a query of this node's former process, before a reboot.
+  // A time in the future comes from a query that this node sent before its machine rebooted.
   if (message.asked <= s.now) from.echoed = std::max(from.echoed, message.asked);
   from.replied_at = s.now;
   from.hears = message.hears;
   // A late reply counts too: if a round trip exceeds the election timeout, all replies are late.
   if (message.asked == from.echoed) s.space.on_reply(from.id, message.is_short, message.asked);
-  // A node without a leader fetches from any peer that knows more. Counter-example to waiting for a
+  // A node without a leader fetches from any peer that is ahead. Counter-example to waiting for a
   // leader: a learner is promoted, and the only other voter is removed. The new voter crashes
-  // before either change is in its state.db. It comes back as a learner, and no other node can
-  // lead.
+  // before it has recorded either change. It restarts as a learner, and no other node can lead.
   if (!s.roles.leader()) {
     s.catch_up.on_chosen_elsewhere(from.id, message.chosen_upto, s.log.chosen_upto(), s.now);
   }

@@ -13,11 +13,11 @@ namespace holdfast::paxos::reconfigure {
 
 namespace {
 
-// The last messages of the old ballot say that the change is chosen. In the next ballot the
-// followers would have to fetch it (P5), and removed nodes hear nothing more. A removed node that
-// misses these messages learns of the change when its next hello is refused.
+// Announces in the old ballot that the change is chosen. In the next ballot the followers would
+// have to fetch it (P5), and removed nodes would get no messages. A removed node that misses this
+// announcement learns of the change when its next hello is refused.
 void close_ballot(ReplicaState& s, Leader& leader, bool is_removed, Effects& fx) {
-  // TakeOver goes first: a node that has applied the change no longer listens to a removed leader.
+  // TakeOver goes first, because a node that has applied the change ignores a removed leader.
   if (const Peer* successor = is_removed ? leading::successors(s).best() : nullptr) {
     fx.send(successor->id, TakeOver{s.roles.own_ballot(), s.log.chosen_upto()});
   }
@@ -34,7 +34,7 @@ void adopt(ReplicaState& s, base::Config next, Effects& fx) {
     s.catch_up.on_peer_lost(id);
     s.fetch_server.on_peer_lost(id);
     s.roles.on_peer_lost(id, s.now);
-    if (s.members.find(id) != nullptr) continue;  // a stranger of a still newer configuration
+    if (s.members.find(id) != nullptr) continue;  // still a peer, from an even newer configuration
     s.clocks.forget(id);
     s.wall_clocks.forget(id);
     s.space.forget(id);
@@ -49,7 +49,7 @@ void adopt(ReplicaState& s, base::Config next, Effects& fx) {
 
 void on_applied(ReplicaState& s, base::Slot slot, const base::Config& config, Effects& fx) {
   s.members.on_applied(slot, config.version);
-  // A learner that has joined, or a node that lost its state.db, already knows a later one.
+  // A new learner, or a node that lost its state.db, may already know a later configuration.
   base::Config next = base::config_in_force(s.members.config(), config);
   const bool led = s.roles.is(Role::kLeader);
   const base::Ballot ballot = s.roles.own_ballot();
@@ -58,7 +58,7 @@ void on_applied(ReplicaState& s, base::Slot slot, const base::Config& config, Ef
     return s.roles.become_leader({}, s.now, fx);
   }
   if (led) close_ballot(s, *s.roles.leading(), next.find(s.members.self()) == nullptr, fx);
-  // A ballot belongs to one configuration. A node that was asking to lead asks again at once.
+  // A ballot belongs to one configuration. A candidate or probing node retries immediately.
   if (!s.roles.is(Role::kFollower)) {
     s.roles.step_down("the membership changed", s.now, fx);
     if (!led) s.timer.set_deadline(s.now);

@@ -48,12 +48,12 @@ void ReplicaState::fail(std::string reason, Effects& fx) {
 
 void ReplicaState::check_invariants() const {
   if (has_ended()) return;
-  // S3: every trimmed slot is recorded. A snapshot's slots are, once it is installed.
+  // S3: every trimmed slot is recorded, except during a snapshot's installation or a repair.
   HF_ASSERT(log.first_retained() <= log.recorded().next() || snapshot_receiver.install_write() ||
             mends() || HF_MUTANT(votes_without_record));
   snapshot_receiver.check_invariants();
   log.check_invariants(acceptor.promised(), acceptor.highest_round());
-  // P10: nothing is promised or accepted before the founding is durable.
+  // P10: nothing is promised or accepted before the founding record is durable.
   HF_ASSERT(is_founded() || (!acceptor.promised() && log.last() == log.chosen_upto()));
   HF_ASSERT(!is_founded() || gate.facts().founding == base::FoundingState::kFounded);
   HF_ASSERT(gate.held() == 0 || !gate.is_durable(gate.first_held()));

@@ -1,7 +1,8 @@
-// ReplicaState: the parts of one Replica. Only replica.cc and handlers/ see this struct.
+// ReplicaState: the components of one Replica. Only replica.cc and handlers/ see this struct.
 //
-// Each part keeps its state private, and gets what it needs through its constructor or as
-// arguments. A handler passes one event to the parts, and does what they return. Calls go one way:
+// Each component keeps its state private, and gets its dependencies through its constructor or as
+// arguments. A handler passes one event to the components, and acts on their results. Calls go in
+// only one direction:
 //
 //   replica.cc -> handlers/ -> consensus/ -> catch_up/, watch/ -> members/ -> log/
 //
@@ -37,15 +38,15 @@ namespace holdfast::paxos {
 struct ReplicaState {
   ReplicaState(Options given, const base::RecoveredLog& recovered, base::Slot recorded,
                const base::Config& recorded_config, base::Instant start);
-  ReplicaState(const ReplicaState&) = delete;  // the parts refer to each other
+  ReplicaState(const ReplicaState&) = delete;  // the components refer to each other
   ReplicaState& operator=(const ReplicaState&) = delete;
 
   const Options options;
-  base::Instant now;  // of the present event
+  base::Instant now;  // the time of the current event
   Effects at_start;   // the constructor's notices and fatal reason; the first turn delivers them
   bool has_started = false;  // the first turn is over
   bool has_failed = false;   // Effects::fatal was set
-  uint64_t proposals = 0;    // new values, in this process
+  uint64_t proposals = 0;    // the number of new values that this process has proposed
 
   WriteGate gate;
   Log log;
@@ -73,11 +74,11 @@ struct ReplicaState {
   bool has_ended() const { return has_failed || founding.must_restart(); }
   bool mends() const { return mending.is_active(log); }
   bool disk_stalled() const { return gate.is_stalled(now); }
-  // The node is a founded member from now on.
+  // Call this once the node is a member of a bootstrapped cell.
   void start_following(bool probe_soon);
-  // The process must end.
+  // Tells the driver to exit the process. The replica ignores all further events.
   void fail(std::string reason, Effects& fx);
-  // Aborts if an invariant of a part, or one between the parts, is broken.
+  // Aborts if an invariant within or between the components is violated.
   void check_invariants() const;
 };
 

@@ -24,14 +24,14 @@ Log::Log(const Options& options, const base::RecoveredLog& recovered, base::Slot
       durable_upto_(recorded),
       applied_(recorded),
       recorded_(recorded),
-      // A piece must be a small part of the retained log, even with the low limits of a test.
+      // LogSizes' pieces must be small relative to the retained log, even with a test's low limits.
       sizes_(recovered.pieces,
              std::clamp<uint64_t>(options.log_slots / 8, 1, base::kLogPieceSlots)),
       counted_upto_(recorded) {
   if (first_retained_ > recorded.next() && !HF_MUTANT(votes_without_record)) {
     gap_upto_ = {first_retained_.value - 1};
   }
-  // S2: a row above the recorded slot is only an accepted value, until a node says it is chosen.
+  // S2: a row above the recorded slot counts only as accepted, until it is known to be chosen.
   for (const base::Entry& entry : recovered.entries) {
     if (entry.slot > recorded) above_gap_.push_back(entry);
   }
@@ -46,8 +46,8 @@ Log::Log(const Options& options, const base::RecoveredLog& recovered, base::Slot
   }
 }
 
-// The gap may have any length, and the window has no room for that. Nothing needs the rows above it
-// before the gap is closed.
+// The rows above a gap stay out of the window until the gap is closed. The gap may be too long for
+// the window, and nothing needs those rows before then.
 void Log::place_rows_above_gap() {
   if (above_gap_.empty() || chosen_upto_ < gap_upto_) return;
   for (base::Entry& entry : std::exchange(above_gap_, {})) {
@@ -56,8 +56,8 @@ void Log::place_rows_above_gap() {
 }
 
 base::Slot Log::window_end() const {
-  // The applied slot alone is no bound. A node whose disk stalls still applies the slots that other
-  // nodes made durable, and would collect writes without end.
+  // The applied slot alone is not enough of a bound. A node whose disk stalls still applies slots
+  // that other nodes have made durable, so its pending writes would grow without limit.
   return base::Slot{std::min(applied_, durable_upto_).value + base::limits.unapplied_slots};
 }
 
@@ -114,7 +114,7 @@ bool Log::learn(base::Entry entry) {
   const base::Slot slot = entry.slot;
   HF_ASSERT(slot == chosen_upto_.next());
   const Row* row = find(slot);
-  // Then both ballots are at or above the choosing one, and carry the same value.
+  // If the row stays, its ballot too is at or above the choosing one, so the values must be equal.
   const bool row_stays = row != nullptr && row->entry.ballot >= entry.ballot;
   if (row != nullptr && (row_stays || row->chosen) && !same_value(row->entry, entry)) return false;
   if (!row_stays) put(std::move(entry));
@@ -151,8 +151,8 @@ void Log::set_progress(base::Slot applied, base::Slot recorded) {
   window_.cache_through(done, cache_bytes_);
 }
 
-// Only chosen slots count. Another value may still replace a row that is durable but not chosen,
-// and state.db must not run ahead of that (S1).
+// Only chosen slots count. A row that is durable but not chosen may still be overwritten with
+// another value, and state.db must not get ahead of log.db (S1).
 void Log::advance_durable() {
   while (durable_upto_ < chosen_upto_) {
     const Row* row = find(durable_upto_.next());
@@ -172,7 +172,7 @@ void Log::trim_below(base::Slot first) {
 base::WriteId Log::begin_install(base::Slot slot, const std::string& state_file) {
   base::LogWrite& write = gate_.open();
   write.state_file = state_file;
-  // P11: a node that mends may have trimmed beyond this snapshot already.
+  // P11: a node that is repairing its state may already have trimmed beyond this snapshot.
   first_retained_ = std::max(first_retained_, slot.next());
   if (!HF_MUTANT(install_keeps_rows)) write.first_retained = first_retained_;
   return write.id;
@@ -213,7 +213,7 @@ void Log::check_invariants(const base::Ballot& promised, uint64_t highest_round)
 }
 
 void Log::check_rows(const base::Ballot& promised, uint64_t highest_round) const {
-  // Most rows are cached ones, which never change. They are checked only now and then, so that a
+  // Most rows are cached rows, which never change. They are checked only occasionally, so that a
   // long log doesn't slow down every check.
   constexpr uint64_t kNowAndThen = 256;
   const bool is_full = checks_until_full_ == 0;

@@ -2,10 +2,10 @@
 //
 //   recorded <= applied <= handed out <= chosen_upto,  and  recorded <= durable_upto <= chosen_upto
 //
-// A chosen row never carries a lower ballot than the one that chose it. The node either accepted it
-// in a ballot whose leader said "chosen" (P5), or fetched it with its ballot from such a node.
-// Every ballot from the choosing one on proposes the chosen value. So of two such rows, the one
-// with the higher ballot may always stay.
+// A chosen row's ballot is never lower than the ballot that chose its value. The node either
+// accepted the row in a ballot whose leader reported it chosen (P5), or fetched it, with its
+// ballot, from a node that knew it to be chosen. The choosing ballot and all later ones propose the
+// same value, so of two such rows it is always safe to keep the one with the higher ballot.
 #pragma once
 
 #include <cstddef>
@@ -37,28 +37,28 @@ class Log {
   base::Slot first_in_memory() const { return window_.first(); }
   base::Slot last() const { return window_.last(); }
   bool is_durable(const Row& row) const { return gate_.is_durable(row.write); }
-  // The log takes no slot above this one. The entry counts as lost, and comes again.
+  // The highest slot that the log accepts now. A later entry is dropped, and must be sent again.
   base::Slot window_end() const;
-  // The writer is too far behind to take more rows. Again the entry counts as lost.
+  // Whether the log writer is too far behind to take more rows. A dropped entry must be sent again.
   bool writer_is_full(bool leads) const;
   // Stores an accepted entry, in memory and in this turn's write.
   void put(base::Entry entry);
-  // Writes the row of this slot to log.db again. False: it isn't in memory.
+  // Writes the slot's row to log.db again. Returns false if the row isn't in memory.
   bool rewrite(base::Slot slot);
 
   // -- the three ways to learn that a slot is chosen
-  // The leader counts votes (P4). True: this vote chose the slot. Call advance_chosen() afterwards.
+  // The leader counts a vote (P4). Returns true if it chose the slot. Then call advance_chosen().
   bool add_vote(base::Slot slot, size_t voter, const Electorate& electorate);
   void advance_chosen();
   // A follower hears "chosen through `upto`" from the leader of `ballot` (P5).
   void take_chosen(const base::Ballot& ballot, base::Slot upto);
-  // Any node fetches the entry after chosen_upto(). False: the log holds another value that must be
-  // the chosen one too, so the logs of the cell have diverged.
+  // Any node stores the fetched entry that follows chosen_upto(). Returns false if the log holds a
+  // different value that must also be the chosen one, which means that the logs have diverged.
   [[nodiscard]] bool learn(base::Entry entry);
 
   // -- progress
   base::Slot chosen_upto() const { return chosen_upto_; }
-  base::Slot handed_upto() const { return handed_upto_; }  // by next_chosen()
+  base::Slot handed_upto() const { return handed_upto_; }  // the last slot from next_chosen()
   base::Slot durable_upto() const { return durable_upto_; }
   base::Slot applied() const { return applied_; }
   base::Slot recorded() const { return recorded_; }  // state.db durably holds the effect
@@ -67,10 +67,10 @@ class Log {
   // Call this when the gate has finished a write.
   void advance_durable();
 
-  // -- the old end
+  // -- trimming and snapshots
   base::Slot first_retained() const { return first_retained_; }
-  // P11: at the start, the log was trimmed through this slot, but state.db didn't reach it. 0:
-  // there was no such gap.
+  // P11: the last trimmed slot, if state.db didn't reach it at startup. 0: there was no gap between
+  // state.db and the log.
   base::Slot gap_upto() const { return gap_upto_; }
   const LogSizes& sizes() const { return sizes_; }
   // Deletes the rows below `first` with this turn's write, if there are any.
@@ -92,7 +92,7 @@ class Log {
   base::Slot first_retained_;
   base::Slot chosen_upto_, handed_upto_, durable_upto_, applied_, recorded_;
   base::Slot gap_upto_;
-  std::vector<base::Entry> above_gap_;  // found at the start; empty once chosen_upto_ >= gap_upto_
+  std::vector<base::Entry> above_gap_;  // read at startup; empty once chosen_upto_ >= gap_upto_
   LogSizes sizes_;                      // of the rows through counted_upto_
   base::Slot counted_upto_;             // <= min(applied_, durable_upto_)
 

@@ -1,7 +1,7 @@
 // Trimming: which old rows of the log are deleted (S3).
 //
-// A row is deleted only when state.db durably holds its effect. Rows within the limits of the
-// settings stay. kLogForFollowers times as much stays while another node still needs it.
+// A row is deleted only once state.db durably holds its effect. Rows within the configured limits
+// are retained, and up to kLogForFollowers times as much while another node still needs them.
 #pragma once
 
 #include "lockcore/paxos/log/log.h"
@@ -9,8 +9,8 @@
 
 namespace holdfast::paxos {
 
-// The first row that stays after the next write. `needed` is the first slot that another node may
-// still ask for. 0: all rows stay.
+// Returns the first slot to retain after the next write, or 0 to retain all rows. `needed` is the
+// first slot that another node may still request.
 base::Slot first_to_retain(const Log& log, const Options& options, base::Slot needed);
 
 // The oldest snapshot that is worth sending. The rows above an older one would be trimmed at once.

@@ -41,7 +41,7 @@ std::optional<std::string> Admission::check_self(Effects& fx) const {
   const base::Config& config = members_.config();
   const base::Member* member = config.find(self);
   if (member == nullptr) fx.warn(members_.removed_text());
-  // P10: the stored membership beats the list on the command line.
+  // P10: the stored membership takes precedence over the configured cluster list.
   const std::string stored = cluster_text(config.members);
   if (!options_.cluster.empty() && stored != members_.listed_text()) {
     fx.warn(
@@ -83,16 +83,16 @@ Hello Admission::hello() const {
 
 void Admission::ban_directory(const std::string& reason, base::Instant now, Effects& fx) {
   gate_.open().disk_lost = reason;
-  gate_.seal(now, fx);  // the turn won't be finished
+  gate_.seal(now, fx);  // the process is about to exit, so finish_turn() won't seal this write
 }
 
 bool Admission::is_removal_confirmed(base::NodeId by, const Refusal& refusal) {
   if (refusal.removal_votes == 0) return false;
-  // No voter can need a node that has nothing on its disk.
+  // No voter can need the promise of a node with an empty disk, so it may exit at once.
   if (founding_.state() == FoundingState::kEmpty) return !HF_MUTANT(removed_and_empty_waits);
-  // After a move, one node may answer at the addresses of two. It counts once.
+  // After an address change, one node may respond at two members' addresses. Count it only once.
   removal_reports_[refusal.hello ? refusal.hello->node : by] = refusal.removed_by;
-  // A node that reported another configuration may have been removed itself since.
+  // Count only reports of the same configuration: other reporters may since have been removed.
   const auto reports = std::ranges::count_if(removal_reports_, [&refusal](const auto& report) {
     return report.second == refusal.removed_by;
   });
@@ -102,8 +102,8 @@ bool Admission::is_removal_confirmed(base::NodeId by, const Refusal& refusal) {
 std::optional<std::string> Admission::on_refused(base::NodeId by, const Refusal& refusal,
                                                  base::Instant now, Effects& fx) {
   std::string text = fmt::format("node {} refuses this node: {}", by.value, refusal.reason);
-  // A node that comes back from an older cell may know our id from there. If this node was empty
-  // when it said hello, and has joined its cell since, the refusal is about a different node.
+  // Ignore refusals from another cell. A node of an older cell may know this node's id from that
+  // cell, and refuse a hello that this node sent while it was still empty.
   const base::CellId cell = members_.config().cell;
   const bool is_of_another_cell = refusal.cell && cell && refusal.cell != cell;
   if (!is_of_another_cell) {
@@ -114,7 +114,7 @@ std::optional<std::string> Admission::on_refused(base::NodeId by, const Refusal&
     if (refusal.needs > options_.level) return members_.too_old_text(refusal.needs);
     if (is_removal_confirmed(by, refusal)) return text;
   }
-  // Only a warning: the hello may just be early, as before a new node is added.
+  // Only warn: the hello may simply be early, for example before a new node has been added.
   Peer* peer = members_.find(by);
   if (peer != nullptr && peer->its_refusal != refusal.reason) {
     peer->its_refusal = refusal.reason;
@@ -192,13 +192,13 @@ Admission::Verdict Admission::check(const Hello& peer, base::Slot recorded, bool
   return {check_member(peer)};
 }
 
-// This node's disk is empty.
+// Checks a hello while this node's own disk is empty.
 Admission::Verdict Admission::check_founder(const Hello& peer) const {
   const uint64_t self = members_.self().value;
   if (options_.join) return {refuse("node {} is still waiting to be added as a learner", self)};
   if (peer.founding == FoundingState::kFounded) {
-    // No node is founded before all members have stored the proposal. So this node is no member, or
-    // it was one and lost its disk.
+    // No node finishes bootstrapping before all members have stored the proposal. So this node
+    // either is not a member, or was one and has lost its disk.
     return {
         refuse(
             "node {0} has an empty disk, and {1} belongs to {2}, which is already bootstrapped. If "
@@ -216,7 +216,7 @@ Admission::Verdict Admission::check_founder(const Hello& peer) const {
     return {refuse("{} is not in the cluster list {}", sender_text(peer), members_.listed_text())};
   }
   if (peer.founding == FoundingState::kProposed && founding_.is_proposer()) {
-    // Only this node can have made the peer's proposal, and it did so with another disk.
+    // Only this node can have made the peer's proposal, so it must have lost its disk since then.
     return {refuse("{} has a record of {}, which node {} proposed but no longer has: its disk was "
                    "lost or wiped during the bootstrap. If no listed node has finished "
                    "bootstrapping, empty all their data directories, except for any file "
@@ -227,13 +227,15 @@ Admission::Verdict Admission::check_founder(const Hello& peer) const {
   return {};
 }
 
-// This node has a configuration, founded or proposed. The peer is empty, or of the same cell.
+// Checks a hello when this node has a configuration, even if only a proposed one. The peer is
+// empty, or belongs to the same cell.
 std::optional<Refusal> Admission::check_member(const Hello& peer) const {
   const base::Config& config = members_.config();
   const base::Member* member = config.find(peer.node);
   const bool is_founded = founding_.state() == FoundingState::kFounded;
-  // Then this node lags. It is safe to admit a stranger: the node that asks for votes counts them
-  // (P9). And it is needed: all the members that this node knows may be gone.
+  // If the peer has a newer configuration, this node is behind, and admits even an unknown peer.
+  // That is safe, because the candidate or leader counts the votes (P9). It is also necessary,
+  // because all the members that this node knows may be gone.
   const bool is_newer = is_founded && peer.founding == FoundingState::kFounded &&
                         peer.config_version > config.version;
   if (member == nullptr) {
@@ -244,7 +246,7 @@ std::optional<Refusal> Admission::check_member(const Hello& peer) const {
         cell_text(config.cell), sender_text(peer));
   }
   if (!member->incarnation) {
-    if (is_newer && !HF_MUTANT(joined_since_refused)) return std::nullopt;  // it has joined since
+    if (is_newer && !HF_MUTANT(joined_since_refused)) return std::nullopt;  // it has since joined
     return refuse(
         "{} was added, but hasn't joined yet: start it with an empty data directory and --join",
         sender_text(peer));
@@ -263,17 +265,17 @@ std::optional<Refusal> Admission::check_member(const Hello& peer) const {
     return too_old;
   }
   if (peer.founding == FoundingState::kEmpty && peer.start_count != known.mark.start_count) {
-    // Every member stored the proposal before any node was founded. But the founding may have
-    // overtaken this hello, so it proves no loss. A healthy process soon sends a better hello. An
-    // old copy ends by itself when it gets ours.
+    // Every member stored the proposal before any node finished bootstrapping. But this hello may
+    // predate that, so it doesn't prove a lost disk. A healthy process soon sends a newer hello,
+    // and an old copy exits when it receives this node's hello.
     return refuse("{} is a member of {}, but has no record of it (normal while it is joining)",
                   sender_text(peer), cell_text(config.cell));
   }
   return std::nullopt;
 }
 
-// Finds an old copy of a directory, or a second process with the same one. A hello reports only
-// durable facts, so the true owner of the directory always reports at least as much as before.
+// Detects an old copy of a data directory, or a second process that runs on a copy. A hello reports
+// only durable facts, so the genuine directory always reports at least as much as before.
 std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello& peer) const {
   if (HF_MUTANT(old_copy_admitted)) return std::nullopt;
   const base::PeerMark& mark = known.mark;
@@ -286,8 +288,8 @@ std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello&
                     mark.start_count, peer.start_count));
   }
   if (peer.start_count == mark.start_count) {
-    // The hello of one process may be older than its messages on another link. So nothing else is
-    // compared: a false alarm would cost a voter.
+    // A process's hello may be older than its messages on another connection, so compare nothing
+    // else. A false alarm would permanently cost the cell a voter.
     const bool is_same = peer.process_nonce == mark.process_nonce;
     if (is_same || HF_MUTANT(second_copy_admitted)) return std::nullopt;
     return refuse_as_lost(peer.node,
@@ -304,8 +306,8 @@ std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello&
                                 mark.highest_accepted.value, peer.highest_accepted.value));
   }
   if (known.connected) {
-    // A copy that was made while the cell was idle reports the same as its original. It looks like
-    // a restart whose old link hasn't closed here yet. So the refusal doesn't call the disk lost.
+    // A copy made while the cell was idle reports the same as its original. It can't be told from a
+    // restart whose old link hasn't closed yet, so this refusal doesn't declare the disk lost.
     return refuse(
         "another process of node {} is still connected. If it doesn't exit shortly, one of the two "
         "runs on a copy of the data directory, and must be stopped",
@@ -324,14 +326,14 @@ Refusal Admission::refuse_as_lost(base::NodeId node, const std::string& how) con
   return refusal;
 }
 
-// P9: how many nodes must report a removal before the removed node may end. 0: this node's refusal
-// isn't such a report.
+// P9: how many nodes must report a removal before the removed node may exit. 0: this node's refusal
+// doesn't count as such a report.
 //
-// Counter-example to ending at the first report: the voters are A and B, and only A has learnt that
-// its own removal is chosen. B needs A's promise to find that out, and waits for ever if A is gone.
-// So a majority of the remaining voters must have recorded the removal. They name the size of that
-// majority, because the removed node may have missed other changes. The leader knows what the
-// others have recorded, and may speak for them.
+// Counter-example to exiting at the first report: the voters are A and B, and only A has learned
+// that its own removal is chosen. B needs A's promise to find that out, and waits forever if A has
+// exited. So a majority of the remaining voters must have recorded the removal. The refusal states
+// the size of that majority, because the removed node may have missed other changes. The leader's
+// report alone suffices once it knows that a majority has recorded the removal.
 uint32_t Admission::removal_votes(base::Slot recorded, bool leads) const {
   if (HF_MUTANT(removed_leaves_by_one_word)) return 1;
   if (recorded < members_.changed_at() || !members_.self_votes()) return 0;

@@ -1,8 +1,8 @@
-// Admission: checks the hello on every new link, and decides whether the peer's messages count.
+// Admission: checks the hello on every new link, and decides whether to accept the peer's messages.
 //
-// A voter that forgot its promises must never vote again (P10). A wiped disk has a new incarnation.
-// An old or cloned copy of a directory has the same incarnation, but it reports a lower start
-// count, promise or last slot than its peers remember. Both cases are called "disk lost".
+// A voter that has forgotten its promises must never vote again (P10). A wiped data directory has a
+// new incarnation (its random id). An old or cloned copy has the same incarnation, but reports a
+// lower start count, promise or last slot than its peers remember. Both are called "disk lost".
 #pragma once
 
 #include <cstdint>
@@ -30,7 +30,7 @@ class Admission {
         incarnation_(recovered.incarnation),
         start_count_(recovered.start_count) {}
 
-  // Checks this node's own directory at the start. Returns a reason if the process must end.
+  // Checks this node's own data directory at startup. Returns a reason if the process must exit.
   std::optional<std::string> check_self(Effects& fx) const;
   Hello hello() const;
 
@@ -40,7 +40,7 @@ class Admission {
   };
   // `recorded` and `leads` describe this node.
   Verdict on_hello(const Hello& peer, base::Slot recorded, bool leads, Effects& fx);
-  // A peer refused this node. Returns a reason if the process must end.
+  // A peer refused this node. Returns a reason if the process must exit.
   std::optional<std::string> on_refused(base::NodeId by, const Refusal& refusal, base::Instant now,
                                         Effects& fx);
   // Notes in log.db that this directory must never vote again, whichever process opens it.

@@ -16,8 +16,8 @@ using base::FoundingState;
 
 namespace {
 
-// A node that comes from an earlier cell appends this to the list in its hello. An older build
-// can't start above that cell's revisions. It sees a different list, and founds no cell with it.
+// A node that replaces an earlier cell appends this to the cluster list in its hello. An older
+// build, which can't start above that cell's revisions, then sees a different list and refuses.
 constexpr std::string_view kAboveRevision = " above revision ";
 
 }  // namespace
@@ -46,7 +46,7 @@ bool Founding::is_ready(const Peer& peer) const {
          is_our_list(peer.hello->cluster);
 }
 
-// Of the earlier cells that the new one replaces.
+// The highest revision of the earlier cells that the new one replaces.
 base::Revision Founding::last_revision() const {
   base::Revision highest = options_.given_out;
   for (const Peer& peer : members_.peers()) {
@@ -56,7 +56,8 @@ base::Revision Founding::last_revision() const {
   return highest;
 }
 
-// Such a build would start with an empty state, and issue the revisions of an earlier cell again.
+// Finds a peer whose build is too old to start above the earlier cells' revisions. It would start
+// with an empty state, and issue those revisions again.
 const Peer* Founding::find_older_build() const {
   if (!last_revision()) return nullptr;
   for (const Peer& peer : members_.peers()) {
@@ -116,7 +117,7 @@ void Founding::on_tick(base::Instant now, Effects& fx) {
 }
 
 void Founding::finish_turn(base::Instant now, Effects& fx) {
-  if (members_.peers().empty()) propose_if_ready(now, fx);  // a cell of one waits for no hello
+  if (members_.peers().empty()) propose_if_ready(now, fx);  // a single node gets no hellos
 }
 
 base::Instant Founding::next_tick() const {
@@ -125,7 +126,7 @@ base::Instant Founding::next_tick() const {
 
 // -- every founder --------------------------------------------------------------------------------
 
-// The proposal names our list and our disk.
+// Whether the proposal is valid, and matches this node's cluster list and incarnation.
 bool Founding::is_acceptable(const FoundPropose& proposal) const {
   const base::Config& config = proposal.config;
   const std::vector<base::Member>& listed = members_.listed();
@@ -143,8 +144,8 @@ bool Founding::is_acceptable(const FoundPropose& proposal) const {
 
 void Founding::store_proposal(FoundPropose proposal, Effects& fx) {
   if (proposal.above) {
-    // The first state, as of slot 1, holds that revision. A later member gets it in a snapshot
-    // (P6).
+    // The initial state, as of slot 1, stores the starting revision. Members that join later get it
+    // in a snapshot (P6).
     fx.found_above = std::move(proposal);
     must_restart_ = true;
     return;
@@ -153,8 +154,8 @@ void Founding::store_proposal(FoundPropose proposal, Effects& fx) {
   members_.store_config(gate_);
   gate_.open().founding = state_ = FoundingState::kProposed;
   proposal_write_ = gate_.last();
-  // A peer may have got a new disk between its hello to this node and its hello to the proposer.
-  // The hello of the former disk no longer counts.
+  // A peer's disk may have been replaced between its hellos to this node and to the proposer.
+  // Discard a hello whose incarnation differs from the proposal's.
   for (Peer& peer : members_.peers()) {
     if (peer.hello && peer.hello->incarnation != members_.config().find(peer.id)->incarnation) {
       peer.admitted = peer.connected = false;
@@ -188,8 +189,8 @@ void Founding::on_commit(const FoundCommit& message) {
   if (message.cell == members_.config().cell) on_founded_peer();
 }
 
-// The sender is a member of the proposed cell, with the disk that the proposal names, and it is
-// founded. So every member has stored the proposal. The FoundCommit itself may have been lost.
+// The sender is a member of the proposed cell, with the incarnation that the proposal names, and is
+// kFounded. So every member has stored the proposal, even if the FoundCommit was lost.
 void Founding::on_founded_peer() {
   if (state_ == FoundingState::kProposed) become_founded();
 }
@@ -214,7 +215,7 @@ void Founding::on_peer_admitted(const Peer& peer, base::Instant now, Effects& fx
 }
 
 std::optional<std::string> Founding::on_joined(const base::Config& config, Effects& fx) {
-  if (!options_.join || state_ != FoundingState::kEmpty) return std::nullopt;  // a second answer
+  if (!options_.join || state_ != FoundingState::kEmpty) return std::nullopt;  // a duplicate reply
   if (config.has_removed(members_.self())) {
     return fmt::format(
         "node {} was removed from the cell that it is trying to join, and an id is never used "
@@ -237,7 +238,7 @@ void Founding::become_founded() {
   base::LogWrite& write = gate_.open();
   write.founding = state_ = FoundingState::kFounded;
   founded_write_ = write.id;
-  // P10: from now on, a hello that reports less than these comes from an old copy.
+  // P10: store the peers' marks. From now on, a hello that reports less comes from an old copy.
   for (Peer& peer : members_.peers()) {
     if (!peer.hello) continue;
     peer.raise_mark();
@@ -286,7 +287,7 @@ std::string Founding::waiting_for() const {
       add(peer, ", to store the initial membership");
     }
   }
-  // No other node is missing, so it is the proposer's turn.
+  // No other node is missing, so this node is waiting for the proposer.
   const Peer* first = members_.find(proposer());
   if (names.empty() && first != nullptr) add(*first, ", to bootstrap the cell");
   return names;

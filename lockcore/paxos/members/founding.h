@@ -1,16 +1,16 @@
-// Founding: all voters of the --cluster list agree, once, to be a cell (P10).
+// Founding: bootstraps a cell. All voters in the --cluster list agree on its first members (P10).
 //
 // The voter with the lowest id is the proposer. It waits until every other voter has told this
 // process that its disk is empty and that it has the same list. Then it proposes the first
-// configuration: the cell's id, and the members with their incarnations and addresses.
+// configuration: the cell's id, and each member's incarnation (data directory id) and address.
 //
 //   kEmpty --FoundPropose--> kProposed --FoundAck from all, FoundCommit--> kFounded
 //
-// The proposal is durable on every voter before the first one is kFounded, and no node promises or
-// accepts before it is. So a node that comes back with an empty disk never finds all the others
-// empty too, unless all were wiped.
+// The proposal is durable on every voter before any becomes kFounded, and a node promises and
+// accepts nothing until it is kFounded. So a node that restarts with an empty disk never finds all
+// the others empty too, unless all were wiped.
 //
-// A node with --join takes no part. It waits until a running cell has made it a learner.
+// A node with --join doesn't take part. It waits until a running cell has added it as a learner.
 #pragma once
 
 #include <optional>
@@ -35,24 +35,24 @@ class Founding {
         incarnation_(recovered.incarnation),
         state_(recovered.founding) {}
 
-  base::FoundingState state() const { return state_; }  // counting the writes under way
+  base::FoundingState state() const { return state_; }  // may not be durable yet
   bool is_proposer() const { return proposer() == members_.self(); }
-  // Effects::found_above was set: the driver replaces this replica.
+  // Whether Effects::found_above was set, so that the driver must replace this replica.
   bool must_restart() const { return must_restart_; }
   std::string list_for_hello() const;
   bool is_our_list(std::string_view list) const;
-  std::string waiting_for() const;  // in words, for the operator
+  std::string waiting_for() const;  // a description for the operator
 
   void on_peer_admitted(const Peer& peer, base::Instant now, Effects& fx);
   void on_propose(base::NodeId from, const FoundPropose& message, base::Instant now, Effects& fx);
   void on_ack(base::NodeId from, const FoundAck& message);
   void on_commit(const FoundCommit& message);
-  // A peer sent a message that only a founded member sends.
+  // Call this when a peer sends a message that only a member of a bootstrapped cell sends.
   void on_founded_peer();
-  // A running cell has made this empty node a learner, or names it as removed. Returns a reason if
-  // the process must end.
+  // A running cell has added this empty node as a learner, or lists it as removed. Returns a reason
+  // if the process must exit.
   std::optional<std::string> on_joined(const base::Config& config, Effects& fx);
-  // True: the node is a founded member now, durably.
+  // Returns true once the node is durably a member of a bootstrapped cell.
   bool on_written(base::Instant now, Effects& fx);
   void on_tick(base::Instant now, Effects& fx);
   void finish_turn(base::Instant now, Effects& fx);
@@ -76,9 +76,9 @@ class Founding {
   WriteGate& gate_;
   base::Incarnation incarnation_;
   base::FoundingState state_;
-  base::WriteId proposal_write_;  // 0: this process hasn't written it
-  base::WriteId founded_write_;   // the same for kFounded
-  std::set<base::NodeId> acked_;  // the proposer's: the voters that have stored the proposal
+  base::WriteId proposal_write_;  // stores the proposal; 0: not written by this process
+  base::WriteId founded_write_;   // stores kFounded; 0: not written by this process
+  std::set<base::NodeId> acked_;  // on the proposer: the voters that have stored the proposal
   base::Instant resend_at_;
   bool must_restart_ = false;
 };

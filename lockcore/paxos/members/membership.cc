@@ -16,7 +16,7 @@ namespace {
 
 std::vector<base::Member> listed_members(const Options& options) {
   std::vector<base::Member> members = options.cluster;
-  // A node without a list is a cell of its own, unless it joins another cell.
+  // A node without a cluster list forms a single-node cell, unless it joins another cell.
   if (members.empty() && !options.join) {
     members.push_back({options.self, {}, options.address, true});
   }
@@ -48,7 +48,7 @@ Membership::Membership(const Options& options, const base::RecoveredLog& recover
     if (Peer* peer = find(mark.node)) peer->mark = peer->stored_mark = mark;
   }
   doubt_new_addresses(recovered.config);
-  // An older release may have stored it in a way that loses them.
+  // Store the configuration again: an older release's copy may not protect the removed ids.
   if (base::may_lose_removed_ids(config_)) stored_version_ = {};
 }
 
@@ -78,8 +78,9 @@ void Membership::set_config(base::Config config) {
   doubt_new_addresses(before);
 }
 
-// A change of the configuration only claims that a member lives at an address. These doubts go to
-// log.db with the configuration. Until then a restart finds them again, from the copy before.
+// Keeps answered_at() from returning an address that only a configuration change claims, and at
+// which the member has never responded. The result is stored in log.db with the configuration.
+// After a restart before that write, it is derived again from log.db's previous configuration.
 void Membership::doubt_new_addresses(const base::Config& before) {
   if (config_.version <= base::ConfigVersion{1}) return;
   for (Peer& peer : peers_) {
@@ -174,7 +175,7 @@ Presence Membership::presence(base::NodeId peer, base::Instant now) const {
   const bool answers = known != nullptr && known->connected && known->heard_at != base::kNever &&
                        now - known->heard_at < election_;
   if (!answers) return Presence::kSilent;
-  // An older build reports that it mends only in a ClockReply.
+  // An older build reports that it is repairing its data only in a ClockReply.
   const bool mends = known->mends || known->state_health == StateHealth::kLost;
   return mends && !HF_MUTANT(mending_node_counts) ? Presence::kMends : Presence::kVotes;
 }

@@ -1,4 +1,4 @@
-// Membership: the configuration in force, its voters, and a Peer for each other node (P9).
+// Membership: the current configuration, its voters, and a Peer for each other node (P9).
 #pragma once
 
 #include <cstddef>
@@ -19,7 +19,7 @@ namespace holdfast::paxos {
 
 class Membership {
  public:
-  // state.db holds the slots through `recorded`, and `recorded_config` is in force after them.
+  // state.db holds the slots through `recorded`. `recorded_config` is the configuration after them.
   Membership(const Options& options, const base::RecoveredLog& recovered, base::Slot recorded,
              const base::Config& recorded_config);
 
@@ -34,37 +34,37 @@ class Membership {
   const std::vector<base::Member>& listed() const { return listed_; }
   const std::string& listed_text() const { return listed_text_; }
 
-  // Also rebuilds the peers: pointers and references to them become invalid.
+  // Also rebuilds the peer list, which invalidates pointers and references to peers.
   void set_config(base::Config config);
-  // The Reconfigure at `slot` is applied, and the state machine has this version now.
+  // The Reconfigure at `slot` has been applied, and the state machine is now at `version`.
   void on_applied(base::Slot slot, base::ConfigVersion version);
-  // The slot of the last Reconfigure. After a start: the recorded slot.
+  // The slot of the last applied Reconfigure, or the recorded slot if none was since startup.
   base::Slot changed_at() const { return changed_at_; }
-  // P9: config() is the configuration of the first slot that isn't known to be chosen. That is
-  // false while a chosen Reconfigure waits to be applied.
+  // P9: whether config() is the configuration of the first slot that isn't known to be chosen. This
+  // is false while a chosen Reconfigure has yet to be applied.
   bool is_current(const Log& log) const;
   // Puts the configuration into this turn's write.
   void store_config(WriteGate& gate);
-  // The same after a change, but only once it is recorded: log.db never runs ahead of state.db.
+  // Stores a changed configuration only once it is recorded, so log.db isn't ahead of state.db.
   void store_recorded_config(base::Slot recorded, WriteGate& gate);
-  // M2: the cell uses a feature level that this build doesn't know. The process must end before it
-  // meets a command of that level.
+  // M2: whether the cell uses a feature level that this build doesn't know. If so, the process must
+  // exit before it applies a command of that level.
   bool is_build_too_old() const;
   std::string too_old_text(base::FeatureLevel needed) const;
   std::string removed_text() const;
 
-  // -- the peers: the members by id, then the strangers
+  // -- the peers: the members in id order, then the nodes of newer configurations
   std::span<Peer> peers() { return peers_; }
   std::span<const Peer> peers() const { return peers_; }
   Peer* find(base::NodeId id);
   const Peer* find(base::NodeId id) const;
   Peer& add_stranger(const Hello& hello);
-  // The address at which this peer last answered a dial of this node. For a founder that is its
-  // first address, until it answers at another one. Empty: it has answered nowhere (succession.h).
+  // The address at which the peer last responded to a connection from this node. For an initial
+  // member it defaults to its bootstrap address. Empty: it has never responded (succession.h).
   std::string answered_at(base::NodeId peer) const;
   uint64_t peers_version() const { return peers_version_; }  // changes with the set of peers
-  // Whether the leader can count on this peer's vote. An answer alone isn't enough.
-  // Counter-example: a new node that mends becomes the second voter, and no election succeeds.
+  // Whether the leader can count on this peer's vote. A response alone isn't enough: if a node that
+  // is repairing its data became the second voter, no election could succeed.
   Presence presence(base::NodeId peer, base::Instant now) const;
 
  private:
@@ -78,9 +78,9 @@ class Membership {
   base::Config config_;
   Electorate electorate_;
   base::Slot changed_at_;
-  // The version in the state machine. It is below config_'s after a join, or if state.db was lost.
+  // The state machine's version. It is below config_'s after a join, or if state.db was lost.
   base::ConfigVersion applied_version_;
-  base::ConfigVersion stored_version_;  // in log.db, counting the writes under way
+  base::ConfigVersion stored_version_;  // in log.db, including pending writes
   std::vector<Peer> peers_;
   uint64_t peers_version_ = 0;
 };

@@ -13,42 +13,42 @@
 
 namespace holdfast::paxos {
 
-// A node hears a peer for so many election timeouts after its ClockReply.
+// A peer counts as reachable for this many election timeouts after its last ClockReply.
 constexpr int64_t kHeardElections = 4;
 
 struct Peer {
   base::NodeId id;
   std::string address;
-  // P9: the peer belongs to a newer configuration than this node knows. It can tell this node what
-  // it missed, even if all the members that this node knows are gone.
+  // P9: the peer is not a member of this node's configuration, but has a newer one. This node can
+  // catch up from it, even if all the members that this node knows are gone.
   bool stranger = false;
 
   // -- the link (admission.h)
-  bool admitted = false;       // this process admitted its hello, so its messages count
-  bool connected = false;      // and its link is up, as far as this node knows
+  bool admitted = false;       // this process admitted its hello, and accepts its messages
+  bool connected = false;      // it is admitted and its link is up, as far as this node knows
   std::optional<Hello> hello;  // the last admitted one
-  base::PeerMark mark;         // the most that it has reported about its disk (P10)
-  base::PeerMark stored_mark;  // the part of `mark` that went to log.db
+  base::PeerMark mark;         // the highest durable state that it has reported (P10)
+  base::PeerMark stored_mark;  // `mark` as last written to log.db
   std::string our_refusal;     // why this node last refused it; empty: it is admitted
   std::string its_refusal;     // why it last refused this node
 
-  // -- its answers to this node as the leader
-  base::Instant heard_at = base::kNever;  // its last answer in the current ballot
-  bool mends = false;                     // P11, as of that answer
-  base::Duration last_write;              // as of that answer
+  // -- from its replies to this node as the leader
+  base::Instant heard_at = base::kNever;  // its last reply in the current ballot
+  bool mends = false;                     // it is repairing corrupt data (P11)
+  base::Duration last_write;              // how long its last write to log.db took
   base::Slot accepted, chosen, applied, recorded;
 
-  // -- its answers to ClockQuery
-  std::optional<StateHealth> state_health;  // nullopt: its current process hasn't answered
-  base::Instant echoed;                     // when the newest query that it answered was sent
-  base::Instant replied_at;                 // when the last answer came
-  std::vector<base::NodeId> hears;          // as that answer says
+  // -- from its ClockReply messages
+  std::optional<StateHealth> state_health;  // nullopt: its current process hasn't replied
+  base::Instant echoed;                     // when this node sent the newest answered query
+  base::Instant replied_at;                 // when its last reply arrived
+  std::vector<base::NodeId> hears;          // the voters that it can reach
 
-  // When a long message to or from it last made progress (slow_link.h).
+  // When a large message to or from the peer last made progress (slow_link.h).
   base::Instant busy_at = base::kNever;
 
-  // The highest slot that it is known to have written. A node doesn't vote for the slots that it
-  // fetches, and a learner fetches all of them, so those count once they are recorded.
+  // The highest slot that the peer is known to have written. A node doesn't vote for slots that it
+  // fetches, and a learner fetches all of them, so those count only once they are recorded.
   base::Slot stored() const { return std::max(accepted, recorded); }
 
   // Raises `mark` to what `hello` reports.

@@ -1,4 +1,4 @@
-// S5: an old cell must not go on beside the one that was made from it.
+// S5: whether the peer's cell is in the same family as this node's (base/kinship.h).
 #include "lockcore/paxos/members/succession.h"
 
 #include <fmt/format.h>
@@ -15,7 +15,7 @@ namespace {
 
 bool is_related(const base::Config& ours, const Hello& peer) {
   if (base::are_kin(ours.cell, peer.cell) && !HF_MUTANT(kin_by_members_alone)) return true;
-  // One of the two cells was made by an older release, or from the backup of one.
+  // Also compare incarnations, in case a cell was created by an older release, or from its backup.
   return base::are_kin(ours.cell, peer.incarnation) ||
          std::ranges::any_of(ours.members, [&peer](const base::Member& known) {
            return base::are_kin(known.incarnation, peer.incarnation) ||
@@ -23,11 +23,12 @@ bool is_related(const base::Config& ours, const Hello& peer) {
          });
 }
 
-// Counter-example to trusting the configuration: a test restore runs on a spare machine, and the
-// operator names that machine in `member add` or `member update`. Every node dials it, and ends.
+// Whether `peer` has replaced `member`: it has the member's data directory or last known address.
+// Counter-example to trusting the configured address: a test restore runs on a spare machine, which
+// the operator names in `member add` or `member update`. Every node would connect to it, and exit.
 bool has_taken_place(const Membership& members, const base::Member& member, const Hello& peer) {
   if (HF_MUTANT(any_address_ends_a_cell)) return true;
-  if (member.incarnation && member.incarnation == peer.incarnation) return true;  // it was forced
+  if (member.incarnation && member.incarnation == peer.incarnation) return true;  // force-new-cell
   return !peer.dialled.empty() && peer.dialled == members.answered_at(member.id);
 }
 
@@ -37,7 +38,7 @@ std::optional<std::string> check_succession(const Membership& members, base::Nod
                                             const Hello& peer) {
   const base::Config& ours = members.config();
   if (peer.founding != base::FoundingState::kFounded || peer.cell == ours.cell) return std::nullopt;
-  // An older release reports its revision before its cell has led (Node::hello).
+  // An older release reports its revision even before its cell has had a leader (Node::hello).
   const bool never_voted = !peer.promised && peer.config_version.value == 1;
   if (never_voted && !HF_MUTANT(heir_before_it_led)) return std::nullopt;
   const base::Member* dialled = ours.find(member);

@@ -1,19 +1,20 @@
-// Succession: a cell ends when it meets a newer cell that was made from it (--force-new-cell,
-// `lockctl snapshot restore`).
+// Succession: a cell shuts down when it meets a newer cell that was created from it (by
+// --force-new-cell or `lockctl snapshot restore`).
 //
-// A node of the old cell that comes back, or that never heard of the end, would grant the same
-// locks as the new cell. It finds out when it dials a member of its cell, and a node of a later,
-// related cell answers at that address (base/kinship.h). The old node then stops, and never serves
-// from this directory again.
+// A node of the old cell that restarts, or that kept running, would grant the same locks as the new
+// cell. It detects this when it connects to a member of its own cell, and a node of a newer,
+// related cell responds at that address (base/kinship.h). The old node then exits, and never serves
+// from its data directory again.
 //
-// That holds even if a majority of the old cell still runs and the new cell was a mistake. One of
-// the two must end, and only the new one can continue. Its tokens are greater, so a resource that
-// has seen one of them refuses every later token of the old cell.
+// This applies even if a majority of the old cell is still running and the new cell was a mistake.
+// One of the two must stop, and only the new one can continue: its tokens are greater, so a
+// resource that has seen one of them rejects every later token of the old cell.
 //
-// A cell that has never led is no heir. It has no tokens yet, and may never have a majority.
+// A cell that has never had a leader is not a successor: it has issued no tokens, and may never
+// have a majority.
 //
-// A backup that is restored elsewhere, as a test, must not end the cell. So a node that dials this
-// one doesn't count, and neither does an address at which the member has never answered.
+// A test restore on another machine must not shut the cell down. So an incoming connection doesn't
+// count, and neither does an address at which the member has never responded.
 #pragma once
 
 #include <optional>
@@ -24,8 +25,8 @@
 
 namespace holdfast::paxos {
 
-// `peer` answered when this node dialled `member`, and its cell has higher revisions than ours.
-// Returns the reason why our cell has ended, or nullopt if it hasn't.
+// `peer` responded when this node connected to `member`, and its cell has higher revisions. Returns
+// the reason why this node's cell must shut down, or nullopt if `peer` is not a successor.
 std::optional<std::string> check_succession(const Membership& members, base::NodeId member,
                                             const Hello& peer);
 

@@ -1,24 +1,24 @@
 // ClockWatch: finds clocks that run too fast or too slow. Leases are safe only while all clock
 // rates are within 1±ε (L2, L6).
 //
-// Once per election timeout, each node asks the others what their clocks show. It notes when it
-// sent the question and when it received the answer. Two such readings bound the rate of the other
-// clock, whatever the network did to the messages:
+// Once per election timeout, each node asks the others for their clocks' values. It notes when it
+// sent the query and when it received the reply. Two such readings bound the other clock's rate,
+// however the network delayed the messages:
 //
 //    theirs2 - theirs1                theirs2 - theirs1
 //   ------------------  <=  rate  <=  ------------------
 //    received2 - sent1                sent2 - received1
 //
-// Two good clocks differ by a factor of at most (1+ε)/(1-ε). A node is *odd* if the bounds prove
-// that its clock differs by more from a majority of the voters, and those agree with each other.
-// While any majority has good clocks, no good clock is called odd: that majority shares a voter
-// with the accusing one, and the bounds never prove two good clocks apart. All nodes can't be odd
-// at once either, because the agreeing majority isn't.
+// Two good clocks' rates differ by a factor of at most (1+ε)/(1-ε). A node is *odd* if the bounds
+// prove that its clock differs by more than that from a majority of the voters, which agree with
+// each other. As long as some majority has good clocks, no good clock is judged odd: that majority
+// overlaps the accusing one, and the bounds never prove that two good clocks differ. Nor can all
+// nodes be odd at once, because the agreeing majority isn't.
 //
-// An odd leader hands over to a node of that majority. An odd follower doesn't ask to lead, and
-// doesn't take over. But it asks anyway if the cell has no leader for a long time, and an odd
-// leader stays if no node takes over. A cell that stands still is worse than a lease that ends
-// early, which tokens guard against. The verdict decides nothing else.
+// An odd leader hands over to a node of that majority. An odd follower neither starts an election
+// nor takes over. But it does if the cell has had no leader for a long time, and an odd leader
+// stays if no node takes over: an unavailable cell is worse than leases that expire early, which
+// tokens guard against. The verdict affects nothing else.
 #pragma once
 
 #include <deque>
@@ -34,7 +34,7 @@
 
 namespace holdfast::paxos {
 
-// The other clock showed `theirs` at some moment between these two readings of ours.
+// The peer's clock showed `theirs` at some moment between `sent` and `received` on the local clock.
 struct ClockReading {
   base::Instant sent, received;
   base::Instant theirs;
@@ -52,25 +52,25 @@ class ClockWatch {
   void start(base::Instant now) { round_at_ = now + election_; }
   void hurry(base::Instant now);  // makes the next round due at once
   base::Instant next_round() const { return round_at_; }
-  // Judges the readings so far, and sends a new ClockQuery to every connected peer.
+  // Evaluates the readings so far, and sends a new ClockQuery to every connected peer.
   void run_round(const Membership& members, base::Instant now, Effects& fx);
-  // False: the reply doesn't answer the newest query to this peer, and was ignored.
+  // Returns false, and ignores the reply, if it doesn't match the newest query to this peer.
   bool on_reply(base::NodeId from, const ClockReply& message, base::Instant now);
-  // The peer's machine may have rebooted, and its clock with it.
+  // Discards the peer's readings, because a reboot may have reset its clock.
   void on_peer_restarted(base::NodeId peer);
   void forget(base::NodeId peer) { peers_.erase(peer); }
   // Call this at every tick while the cell has a leader.
   void on_leader_known(base::Instant now);
 
-  // This node must not try to lead now.
+  // Whether this node must not run for leader now, because its clock is odd.
   bool stands_back(base::Instant now) const;
-  // Asked on the leader. True: hand over now. If that fails, it says so again after a while.
+  // Returns true if this leader should hand over now, and again periodically while it stays odd.
   bool asks_to_hand_over(base::Instant now);
-  // The peer's clock is no good for a leader.
+  // Whether the peer's clock disqualifies it from taking over.
   bool is_unfit(base::NodeId peer) const;
 
   ClockVerdict verdict() const { return verdict_; }
-  const std::string& trouble() const { return trouble_; }  // the clocks that differ, in words
+  const std::string& trouble() const { return trouble_; }  // describes the clocks that differ
   std::optional<ClockRate> rate_of(base::NodeId peer) const;
   std::optional<base::Duration> round_trip(base::NodeId peer) const;  // of its last reply
 
@@ -93,7 +93,7 @@ class ClockWatch {
   ClockVerdict verdict_ = ClockVerdict::kUnknown;
   base::Instant judged_at_;
   std::string trouble_;
-  // While the verdict is kOdd:
+  // These fields are used only while the verdict is kOdd.
   std::vector<base::NodeId> accusers_;  // a majority whose clocks agree
   base::Instant stands_back_until_;
   base::Instant hand_over_at_;

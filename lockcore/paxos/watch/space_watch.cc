@@ -6,8 +6,8 @@ namespace holdfast::paxos {
 
 namespace {
 
-// These count election timeouts.
-constexpr int64_t kTakeOverTime = 4;  // a node that can take over has done so by then
+// Both constants are in election timeouts.
+constexpr int64_t kTakeOverTime = 4;  // a successor that can take over has done so within this time
 constexpr int64_t kFullLeaderRetry = 10;
 
 }  // namespace

@@ -1,10 +1,10 @@
-// SpaceWatch: knows which disks are nearly full. All nodes store the same data, so equal disks fill
-// up together, and a failed write ends a node (P11).
+// SpaceWatch: tracks which nodes' disks are *short*, meaning nearly full. All nodes store the same
+// data, so equal disks fill up together, and a failed write terminates a node (P11).
 //
-// Each node reports its disk in its ClockReply. The leader admits lasting data only while a quorum
-// has room for it. If its own disk is short, it asks the others at once. If a majority has room
-// without it, it hands over: then only one node is in danger, and the cell can lose that one.
-// Otherwise the disks are alike, and nothing may be added.
+// Each node reports its disk's state in its ClockReply. The leader admits commands that add data
+// only while a quorum has space. If its own disk becomes short, it queries the others immediately.
+// If a majority has space without it, it hands over, because the cell can tolerate losing that one
+// node. Otherwise nothing may be added.
 #pragma once
 
 #include <cstddef>
@@ -21,18 +21,18 @@ class SpaceWatch {
  public:
   explicit SpaceWatch(const Options& options) : election_(options.election) {}
 
-  // True: this node's disk has just become short, so ask the peers about theirs now.
+  // Returns true if this node's disk has just become short, so the peers should be queried now.
   bool set_short(bool is_short, base::Instant now);
   bool is_short() const { return is_short_; }
   DiskSpace reported_by(base::NodeId peer) const;
   void on_reply(base::NodeId from, bool is_short, base::Instant asked_at);
   void forget(base::NodeId peer) { peers_.erase(peer); }
 
-  // These three are asked on the leader.
+  // Call room(), asks_to_hand_over() and is_unfit() only on the leader.
   DiskRoom room(const Membership& members, base::Instant now) const;
-  // True: hand over now. If that fails, it says so again after a while.
+  // Returns true if this leader should hand over now, and again periodically if that fails.
   bool asks_to_hand_over(const Membership& members, base::Instant now);
-  // Both disks are short, so it wouldn't help if this peer took over.
+  // Whether both this node's disk and the peer's are short, so that a handover wouldn't help.
   bool is_unfit(base::NodeId peer) const;
 
  private:
@@ -40,7 +40,7 @@ class SpaceWatch {
     bool is_short = false;
     base::Instant at;
   };
-  // The other voters, as far as the leader can count on them.
+  // The disk states of the other voters whose votes the leader can count on.
   struct Census {
     size_t with_room = 0;
     std::vector<base::NodeId> without;

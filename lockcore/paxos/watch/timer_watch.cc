@@ -10,7 +10,7 @@ namespace {
 
 // A node's own election timeout is at least this many of its heartbeats.
 constexpr int64_t kSilentHeartbeats = 4;
-// A follower waits for one to two election timeouts. Beyond this factor, one node is always first.
+// A follower waits one to two election timeouts, so above this ratio one node always probes first.
 constexpr int64_t kElectionSpread = 2;
 
 std::string timers_text(base::NodeId node, base::Duration heartbeat, base::Duration election) {

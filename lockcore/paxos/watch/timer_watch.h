@@ -1,7 +1,7 @@
-// Nodes with different --heartbeat and --election. Each hello tells the sender's timers.
+// Handles nodes with different --heartbeat and --election settings, which each hello reports.
 //
-// A follower adapts to a leader that beats too slowly for it. Other differences only cost time, as
-// when the node with the shortest timeout always asks to lead first. So they get a warning.
+// A follower extends its timeout for a leader with a longer heartbeat interval. Other mismatches
+// only cost time, for example when one node always times out first, so they cause only a warning.
 #pragma once
 
 #include <string>
@@ -12,13 +12,13 @@
 
 namespace holdfast::paxos {
 
-// How long this peer may be silent while it leads or asks to lead, if that is above the listener's
-// own election timeout. Zero: an older build doesn't tell its heartbeat.
+// How long this peer may be silent as a leader or candidate. The caller uses its own election
+// timeout if that is longer. Zero: the peer is an older build that doesn't report its timers.
 base::Duration longest_silence_of(const Peer& peer);
 
-// In words, how this peer's timers don't fit this node's. Empty: they fit, or they are unknown.
+// Describes how the peer's timers conflict with this node's. Empty: they don't, or are unknown.
 std::string timer_trouble_with(const Options& own, const Hello& peer);
-// The same for the first connected peer whose timers don't fit.
+// Returns timer_trouble_with() for the first connected peer whose timers conflict.
 std::string timer_trouble(const Options& own, const Membership& members);
 
 }  // namespace holdfast::paxos

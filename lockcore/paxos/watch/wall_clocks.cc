@@ -12,7 +12,7 @@ namespace holdfast::paxos {
 namespace {
 
 constexpr int64_t kDifferMs = 1'000;
-constexpr int64_t kAgreeMs = 500;  // less, so that a clock that is one second off doesn't flap
+constexpr int64_t kAgreeMs = 500;  // hysteresis, so a clock that is one second off doesn't flap
 
 // "node 2's is 3600.0 s ahead"
 std::string difference_text(base::NodeId peer, int64_t ahead_ms) {

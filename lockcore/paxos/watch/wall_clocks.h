@@ -1,9 +1,9 @@
 // WallClocks: warns about wall clocks that differ from this node's by more than a second.
 //
-// The wall clock decides nothing. But the times in the history, and those of grants and waits, come
-// from the node that led at the time. People who compare these times should know about a
-// difference. A ClockReply carries the wall clock, and the peer read it between two known moments
-// (clock_watch.h). So a slow network causes no false warning.
+// No decision depends on the wall clock. But the timestamps of the history, grants and waits come
+// from the node that led at the time, so people who compare them should know about a difference.
+// The peer reads the wall clock for its ClockReply between two known moments (clock_watch.h), so a
+// slow network causes no false warning.
 #pragma once
 
 #include <cstdint>
@@ -24,11 +24,11 @@ class WallClocks {
   void forget(base::NodeId peer) { peers_.erase(peer); }
   // Logs the changes since the last call, and updates trouble().
   void report(const Membership& members, Effects& fx);
-  const std::string& trouble() const { return trouble_; }  // the clocks that differ, in words
+  const std::string& trouble() const { return trouble_; }  // describes the clocks that differ
 
  private:
   struct Difference {
-    int64_t ahead_ms = 0;  // of our wall clock; 0: they agree
+    int64_t ahead_ms = 0;  // relative to this node's wall clock; 0: they agree
     bool is_reported = false;
   };
 
