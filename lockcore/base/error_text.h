@@ -16,15 +16,15 @@ inline std::string error_detail(const Error& error, std::string_view name) {
   return found == error.detail.end() ? std::string() : found->second;
 }
 
-// Part of the protocol: the state machine stores this text, and error_text() recognizes it. A node
-// sends the same code and details with another text if it is the CA that has expired.
+// This text is part of the protocol: the state machine stores it, and error_text() recognizes it.
+// If it is the CA that has expired, a node sends the same code and details with a different text.
 inline std::string stored_expiry_refusal(const std::string& who) {
   return "the certificate of " + who +
          " has expired: it can still renew and release; make a new one with `lockctl cert client`";
 }
 
-// Clarifies a refusal, for example by adding the limit's name and number. The state machine can't
-// do that: it stores its answers, which must be the same bytes in every release (M1).
+// Clarifies an error's message, for example by adding the limit's name and value. The state machine
+// can't do that: it stores its responses, which must be identical in every release (M1).
 inline std::string error_text(const Error& error) {
   if (error.code == ErrorCode::kUnauthenticated) {
     const std::string who = error_detail(error, "who");

@@ -1,12 +1,12 @@
-// Builds a value where it will live. To build it elsewhere, move it and destroy the rest takes some
-// 300 instructions for a command.
+// Constructs a function's result directly inside a container. For a command, this saves about 300
+// instructions over constructing a temporary, moving it and destroying it.
 #pragma once
 
 #include <type_traits>
 
 namespace holdfast::base {
 
-// The argument of an emplacement: it calls the function when the value's place is known.
+// An argument for emplace() that calls `make` when it is converted, so the result isn't moved.
 template <class Make>
 struct ResultOf {
   Make& make;

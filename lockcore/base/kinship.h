@@ -1,12 +1,12 @@
-// Which cell was made of which (--force-new-cell, `lockctl snapshot restore`).
+// Tells whether one cell was created from another, by --force-new-cell or a restore.
 //
-// The upper half of an id names a family. A new cell takes the family of the old cell's id. So a
-// node knows every descendant of its cell, through any number of generations and changes of
-// members, and needs nothing but its own cell's id.
+// The upper half of a cell's id identifies its *family*, and a new cell inherits it from the old
+// cell. So a node can recognize every descendant of its cell from its own cell's id alone, after
+// any number of generations and membership changes.
 //
-// Older releases give a new cell a random id, and their backups don't name the cell. For them the
-// incarnations carry a family too: a forced node keeps its incarnation, and a restored node takes
-// the family of the directory from which the backup came.
+// Older releases give a new cell a random id, and their backups don't name the cell. To cover them,
+// incarnations (data directory ids) carry a family too: a forced node keeps its incarnation, and a
+// restored node inherits the family of the directory from which the backup came.
 #pragma once
 
 #include "lockcore/base/ids.h"
@@ -22,7 +22,7 @@ constexpr Id<Tag> descendant_of(Id<Tag> origin, uint64_t random) {
   return drawn != origin ? drawn : Id<Tag>{drawn.value ^ 2};
 }
 
-// Never by accident: that is one chance in four thousand million. 0 has no kin.
+// Whether two ids are in the same family. Unrelated ids match with probability 2^-32. 0 never does.
 template <class One, class Other>
 constexpr bool are_kin(Id<One> one, Id<Other> other) {
   return one && other && one.value >> kFamilyShift == other.value >> kFamilyShift;

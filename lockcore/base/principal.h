@@ -1,4 +1,4 @@
-// Who makes a call, as proven by the connection that it came over.
+// A caller's identity, as authenticated by its connection.
 #pragma once
 
 #include <string>
@@ -7,10 +7,10 @@
 
 namespace holdfast::base {
 
-// The name of a caller that proved none. In a rule it stands for everybody.
+// The name of an unauthenticated caller. In an access rule it matches everybody.
 inline constexpr std::string_view kAnybody = "*";
-// In a rule, the group of all callers that proved their name by a certificate. Principal::groups
-// doesn't list it.
+// In an access rule, the group of all callers that authenticated with a certificate. It is not
+// listed in Principal::groups.
 inline constexpr std::string_view kAnyCertificate = "@tls:any";
 
 // A certificate without a CN gets its name from its first URI, or else its first DNS name.
@@ -18,19 +18,19 @@ constexpr bool is_alternative_name(std::string_view name) {
   return name.starts_with("uri:") || name.starts_with("dns:");
 }
 
-// Principal::groups has the fingerprints of a certificate's other forms, so that a ban holds for
-// all.
+// Whether `who` is a certificate's fingerprint. Principal::groups includes the fingerprints of the
+// certificate's other valid encodings, so that a ban applies to all of them (A4).
 constexpr bool is_certificate(std::string_view who) {
   return who.starts_with("cert:");
 }
 
 struct Principal {
-  std::string name{kAnybody};       // "alice" by certificate, "unix:alice" by the kernel
+  std::string name{kAnybody};       // "alice" (certificate) or "unix:alice" (unix socket)
   std::vector<std::string> groups;  // "@billing", "@unix:ops"
   std::string certificate;          // "cert:" and its SHA-256 in hex; empty without one
-  // Root or the daemon's own user, on the unix socket: an administrator whatever the rules say.
+  // The caller is root or the daemon's user on the unix socket, and so always an administrator.
   bool local_admin = false;
-  // The certificate has run out. Its owner may renew and release, and gets nothing new.
+  // The certificate has expired. Its owner may renew and release, but can't acquire anything new.
   bool expired = false;
 
   bool is_named() const { return name != kAnybody; }

@@ -1,4 +1,4 @@
-// A text that nearly every row leaves empty. It takes one pointer there; a std::string takes four.
+// A string field that is empty in nearly every row. It takes one word instead of four.
 #pragma once
 
 #include <memory>
