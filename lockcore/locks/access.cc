@@ -1,7 +1,7 @@
-// Whether the caller of a command has the right to it.
+// Checks whether a command's caller has permission to execute it.
 //
-// A6: apply() decides this, after it has looked for a recorded answer. A refusal before the log
-// might come from an old table, or meet a retry, and would then claim "no effect" falsely.
+// A6: apply() checks this after it has looked for a stored response. A check before the command is
+// logged might use outdated rules or reject a retry, and would then falsely claim "no effect".
 #include <algorithm>
 #include <type_traits>
 
@@ -16,7 +16,7 @@ using base::Right;
 
 namespace {
 
-// One command's caller before the rules. Each command with Needs::kOwnCheck has a check() here.
+// Checks a command against the access rules. Each Needs::kOwnCheck command has a check() overload.
 struct Gate {
   const Rights caller;
   const RuleTable& rules;
@@ -42,21 +42,21 @@ struct Gate {
   }
 
  private:
-  // A lease that isn't there is the command's own error.
+  // A missing lease is not refused here, because the command itself reports that error.
   Refusal check_lease(base::LeaseId id) const {
     const Lease* lease = leases.find(id);
     return lease == nullptr || lease->row.ended != 0 ? std::nullopt
                                                      : caller.refuse_lease(lease->row);
   }
 
-  // The lease's name needs a right as well as the caller: it decides about renewals (A8).
+  // The lease's owner needs the permission too, because renewals depend on it (A8).
   Rights rights_of_lease(base::LeaseId id) const {
     const Lease* lease = leases.find(id);
     return lease == nullptr || lease->row.ended != 0 ? Rights()
                                                      : Rights(rules, lease->row.owner->proven);
   }
 
-  // A6: else any stranger could fill the cell with clients and leases.
+  // A6: without this check, any unauthenticated client could fill the cell with clients and leases.
   Refusal check(const RegisterClient&) const {
     return HF_MUTANT(anybody_registers) ? std::nullopt : caller.refuse_without_use();
   }
@@ -78,7 +78,8 @@ struct Gate {
     return std::nullopt;
   }
 
-  // A holder may always give its lock back. But the error for a wrong token tells who holds it.
+  // A holder may always release its lock. Other callers need `read`, because the error for a wrong
+  // token reveals the holder.
   Refusal check(const Release& body) const {
     if (auto refusal = check_lease(body.lease)) return refusal;
     const Claim* hold = claims.find_hold(body.lock, body.token);
@@ -86,7 +87,7 @@ struct Gate {
     return caller.refuse(Right::kRead, body.lock);
   }
 
-  // A9: both branches, whichever is taken.
+  // A9: both branches are checked, whichever is taken.
   Refusal check(const Txn& body) const {
     for (const Compare& compare : body.compare) {
       if (auto refusal = caller.refuse(Right::kRead, compare.key)) return refusal;
@@ -105,8 +106,8 @@ struct Gate {
     return std::nullopt;
   }
 
-  // A drain of "bill" would reach "billing/" too. So a prefix without a slash at its end is for
-  // the cell's administrators.
+  // A drain of "bill" would also affect "billing/". So only an administrator of the whole cell may
+  // use a prefix that doesn't end in a slash.
   Refusal check_prefix(const std::string& prefix) const {
     return caller.refuse(Right::kAdmin, prefix.ends_with('/') ? prefix : "");
   }
@@ -118,7 +119,8 @@ struct Gate {
   }
 };
 
-// A lease or a client without a name works by its id, as it does for everybody (A7).
+// Refuses a caller with an expired certificate that acts for another identity. A lease or client
+// without an identity can be used by anybody who knows its id (A7).
 Refusal refuse_expired_for(const base::Principal& caller, const base::Principal& owner) {
   if (!owner.is_named() || owner.name == caller.name) return std::nullopt;
   return HF_MUTANT(expired_acts_for_others) ? std::nullopt : refuse_expired(caller);
@@ -130,22 +132,23 @@ Rights LockTable::State::rights_of(const base::Principal& who) const {
   return meta.rules_enabled ? Rights(rules, who) : Rights();
 }
 
-// A7: ids of clients can be guessed, and recorded answers hold the secrets of leases.
+// A7: refuses a caller that doesn't own the client. Client ids can be guessed, and stored responses
+// contain the secrets of leases.
 Refusal LockTable::State::refuse_stranger(const Client& client, const base::Principal& by) const {
   const base::Principal& owner = client.row.proven;
   const bool is_expired_stranger = meta.has_level_5 && refuse_expired_for(by, owner);
   if (is_expired_stranger) return unknown_client(client.row.id);
   if (!meta.rules_enabled || HF_MUTANT(client_is_anybodys)) return std::nullopt;
   if (by.name == owner.name) {
-    // A stolen and banned certificate must not settle the numbers of its successor.
+    // A banned certificate must not acknowledge the requests of its replacement with the same name.
     return by.certificate == owner.certificate ? std::nullopt : rights_of(by).refuse_banned();
   }
-  // It may be the same program, which has a name now, or another one: from the unix socket it went
-  // on to TLS. On this answer it registers anew, and claims nothing about calls under way.
+  // The caller may be the same program under a new identity, for example after switching from the
+  // unix socket to TLS. This error makes it register again, and treat pending calls as unresolved.
   return unknown_client(client.row.id);
 }
 
-// The leader asks this, so it can turn an expired certificate away below feature level 5 too.
+// The leader calls this, so that it rejects an expired certificate even below feature level 5.
 Refusal LockTable::refuse_stranger(base::ClientId id, const base::Principal& by) const {
   const bool may_refuse = state_->meta.rules_enabled || by.expired;
   const Client* client = may_refuse ? state_->clients.find(id) : nullptr;
@@ -168,7 +171,7 @@ Refusal LockTable::State::refuse_caller(const Command& command) const {
   return std::visit(gate, command.body);
 }
 
-// A11: with or without rules, and whatever rights the name has.
+// A11: this applies even if access control is disabled, and whatever permissions the caller has.
 Refusal LockTable::State::refuse_expired_stranger(const Command& command) const {
   if (!command.by.expired) return std::nullopt;
   const auto lease_in = [](const auto& body) -> base::LeaseId {
@@ -190,7 +193,7 @@ bool LockTable::would_close(const Command& command) const {
          !state_->refuse_caller(command);
 }
 
-// A8.
+// A8: a lease can't be renewed if its owner is banned, or has lost access to a hold or key.
 Refusal LockTable::refuse_renewal(base::LeaseId id, const base::Principal& by) const {
   if (!state_->meta.rules_enabled && !by.expired) return std::nullopt;
   const Lease* lease = state_->leases.find_living(id);
@@ -201,7 +204,7 @@ Refusal LockTable::refuse_renewal(base::LeaseId id, const base::Principal& by) c
   if (auto refusal = first_of(caller.refuse_banned(), caller.refuse_lease(lease->row))) {
     return refusal;
   }
-  // Also an empty one: it could acquire nothing, and its program would never open another.
+  // Refuse even an empty lease: it could acquire nothing, and its program would never open another.
   auto ban = state_->rights_of(lease->row.owner->proven).refuse_banned();
   if (ban && !HF_MUTANT(banned_lease_is_renewed)) return ban;
   return HF_MUTANT(forbidden_hold_is_renewed) ? std::nullopt : state_->refuse_more_time(*lease);
@@ -218,7 +221,8 @@ Refusal LockTable::State::refuse_more_time(const Lease& lease) const {
   return rights.refuse(Right::kUse, *key->name);
 }
 
-// A token bucket in one number, so that a flood of refusals can't push the history out.
+// Adds the refusal to the history. A token bucket, kept as one timestamp, limits the rate so that a
+// flood of refusals can't evict other events.
 void LockTable::State::note_refusal(const base::Principal& who, const base::Error& refusal) {
   const uint64_t until_ms = std::max(meta.refusals_noted_until_ms, meta.cell_time_ms);
   constexpr uint64_t kBurstMs = base::kRefusalsNotedAtOnce * base::kRefusalNoteEveryMs;

@@ -5,8 +5,9 @@
 namespace holdfast::locks {
 namespace {
 
-// All agents begin as stuck. A cursor moves through a lock's claims, serves the waiters that it
-// reaches, and rests at the first stuck claim in their way until that claim's agent is served.
+// Computes never_served(). All agents start as stuck. A cursor moves through a lock's claims, and
+// serves the waiters that it reaches. It stops at a stuck agent's claim that blocks them, and
+// resumes when that agent has been served.
 class Unblocking {
  public:
   Unblocking(const std::vector<Agent>& agents, WaitIndex& index) {
@@ -18,7 +19,7 @@ class Unblocking {
     ByLockAndMode<bool> has_cursor;
     for (const Agent& agent : agents) {
       for (const Claim* wait : index.waits_of(agent)) {
-        // Each conversion has another hold that isn't in its way.
+        // Each conversion needs its own cursor, because it isn't blocked by the hold it converts.
         if (wait->converts || has_cursor.try_emplace({&wait->lock->second, wait->mode}).second) {
           add_cursor(*wait);
         }
@@ -42,14 +43,14 @@ class Unblocking {
 
  private:
   struct Cursor {
-    const Claim* model;  // it serves this conversion, or all waiters of this one's mode
+    const Claim* model;  // the conversion to serve, or a waiter of the mode to serve
     const Claim* at;
-    const Claim* served = nullptr;  // last
-    uint64_t stuck_permits = 0;     // that stuck agents hold, of a semaphore
+    const Claim* served = nullptr;  // the last claim that it served
+    uint64_t stuck_permits = 0;     // for a semaphore: the permits that stuck agents hold
   };
   struct Stuck {
-    size_t waits = 0;  // for locks, and for scripts that it called
-    // The cursors that rest on this agent, with the permits that each gets back from it.
+    size_t waits = 0;  // unserved waits for locks, and for scripts that it called
+    // The cursors that are waiting for this agent, and the permits that each gets back from it.
     std::vector<std::pair<Cursor*, uint32_t>> wakes;
   };
 

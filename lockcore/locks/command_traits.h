@@ -1,4 +1,4 @@
-// What every command says about itself. The rest of the system asks this, and lists no commands.
+// The properties that every command declares, so that other code needs no lists of commands.
 #pragma once
 
 #include <cstddef>
@@ -10,30 +10,30 @@
 namespace holdfast::locks {
 
 enum class Sender : uint8_t {
-  kCell,       // the leader alone
+  kCell,       // only the leader
   kNewClient,  // a client that has no id yet
   kClient,
 };
 
 enum class Effect : uint8_t {
-  // It may exceed the limits of a client, and a client with an expired certificate may send it.
+  // A release or the like. It has higher client limits, and is allowed with an expired certificate.
   kGivesBack,
   kChanges,
   kAdds,  // the leader refuses it while the disks are nearly full
 };
 
-// The right that the caller needs while the rules are enabled. Besides, a command that has a field
-// `lease` needs that lease to be the caller's.
+// The permission that the caller needs while access control is enabled. In addition, if the command
+// has a `lease` field, the caller must be allowed to use that lease.
 enum class Needs : uint8_t {
   kNothing,
-  kUseOfLock,  // of the lock in its field `lock`
+  kUseOfLock,  // `use` permission for the lock in the command's `lock` field
   kAdminOfLock,
   kAdminOfCell,
   kOwnCheck,  // access.cc has a function for this command
 };
 
 struct Traits {
-  // A constructor, so that none of the four can be left out.
+  // The constructor ensures that no field can be omitted.
   constexpr Traits(base::FeatureLevel first_level, Sender from, Effect does, Needs right)
       : level(first_level), sender(from), effect(does), needs(right) {}
 
@@ -43,7 +43,7 @@ struct Traits {
   Needs needs;
 };
 
-// For a command's bytes(): a text takes its length, and padding to a word.
+// Estimates a string's encoded size for a command's bytes(): its length, plus padding to a word.
 constexpr size_t text_bytes(std::string_view text) {
   return text.size() + 8;
 }

@@ -1,8 +1,8 @@
-// A value for each lease, in the order of the ids.
+// A map from lease id to a value, ordered by id.
 //
-// Leases come in ascending order, so two arrays do: the ids, and the values. That takes less memory
-// than a hash table, and leases that end or are renewed together lie side by side. An erased value
-// leaves a gap, until the gaps are the greater part.
+// Leases are added in ascending order, so two sorted arrays suffice: the ids and the values. They
+// take less memory than a hash table, and leases that expire or are renewed together are adjacent.
+// An erased value leaves a gap, and the arrays are compacted once more than half are gaps.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +14,7 @@
 
 namespace holdfast::locks {
 
-// Value() is a gap, and the only value that converts to false. add() and erase() move the values.
+// Value() marks a gap, and must be the only false value. add() and erase() may move the values.
 template <class Value>
 class LeaseMap {
  public:
@@ -31,7 +31,7 @@ class LeaseMap {
   }
   Value* find(base::LeaseId id) { return const_cast<Value*>(std::as_const(*this).find(id)); }
 
-  // `id` is above all earlier ones.
+  // `id` must be greater than all ids added earlier.
   Value& add(base::LeaseId id, Value value) {
     HF_ASSERT(ids_.empty() || ids_.back() < id);
     HF_ASSERT(static_cast<bool>(value));
@@ -66,8 +66,8 @@ class LeaseMap {
  private:
   static constexpr size_t kFewIds = 64;
 
-  // The place of the first id that isn't below `id`. One command asks for its lease several times,
-  // and bulk work goes from one lease to the next.
+  // The index of the first id that is not less than `id`. The result is cached, because a command
+  // looks up its lease several times, and bulk operations visit leases in order.
   size_t place_of(base::LeaseId id) const {
     if (last_ < ids_.size() && ids_[last_] == id) return last_;
     if (last_ + 1 < ids_.size() && ids_[last_ + 1] == id) return ++last_;
@@ -81,7 +81,7 @@ class LeaseMap {
     return last_;
   }
 
-  // Into new arrays, so that the memory of a burst is given back.
+  // Compacts into new arrays, which frees the memory left over from a burst of leases.
   void close_gaps() {
     LeaseMap dense;
     dense.reserve(size_);
@@ -93,8 +93,8 @@ class LeaseMap {
 
   std::vector<base::LeaseId> ids_;
   std::vector<Value> values_;
-  size_t size_ = 0;          // of the values that are no gaps
-  mutable size_t last_ = 0;  // the place that was found last
+  size_t size_ = 0;          // the number of values, without the gaps
+  mutable size_t last_ = 0;  // the last result of place_of()
 };
 
 }  // namespace holdfast::locks

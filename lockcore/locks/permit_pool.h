@@ -18,7 +18,7 @@ class PermitPool {
   bool operator==(const PermitPool&) const = default;
 
  private:
-  // Each run of taken numbers, from its first to the one after its last. Runs never touch.
+  // Maps the start of each run of taken numbers to its exclusive end. Runs are never adjacent.
   std::map<uint64_t, uint64_t> runs_;
 };
 

@@ -1,4 +1,4 @@
-// Changes of the rules of access, and what they do to waits, holds and keys that they forbid (A8).
+// Commands that change the access rules, and their effect on forbidden waits, holds and keys (A8).
 #include <fmt/format.h>
 
 #include <vector>
@@ -41,7 +41,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const EnableRule
                                                 Applied& out) {
   if (body.enable == meta.rules_enabled) return Done{meta.revision};
   const base::Principal& by = principal_of(op);
-  // A5: the caller must be able to undo it.
+  // A5: the caller must remain an administrator, so that it can disable the rules again.
   if (body.enable && !Rights(rules, by).is_admin()) {
     return base::Error{base::ErrorCode::kConflict,
                        fmt::format("{0} would not be an administrator any more; first run: lockctl "
@@ -60,7 +60,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const EnableRule
 
 void LockTable::State::enforce_rules(const std::string& prefix, Applied& out) {
   keys.visit_leased(prefix, [this](Key& key) { mark_forbidden(key); });
-  // Ending a wait removes no lock: serve_touched() does that later.
+  // Cancelling a wait doesn't invalidate `lock`: serve_touched() removes unused locks later.
   for (LockRef lock = claims.lower_bound(prefix);
        lock != claims.end() && lock->first.starts_with(prefix); ++lock) {
     for (Claim* hold = lock->second.holders.front(); hold != nullptr;
@@ -75,18 +75,18 @@ void LockTable::State::enforce_rules(const std::string& prefix, Applied& out) {
         waits.push_back(wait);
       }
     }
-    // A request has one claim in each lock, so ending one leaves the others of this list alone.
+    // A request has one claim per lock, so cancelling it doesn't invalidate the rest of `waits`.
     for (Claim* wait : waits) end_if_forbidden(*wait, out);
   }
   end_forbidden_min_holds();
 }
 
-// A8: else a client that has lost its right could keep a lock for a week.
+// A8: without this, a minimum hold would let a client that lost access keep a lock for a week.
 bool LockTable::State::has_lost_min_hold(const Lease& lease) const {
   return meta.has_level_5 && lease.forbidden_count != 0 && !HF_MUTANT(forbidden_hold_is_kept);
 }
 
-// The holds go with the next slice, as at the end of a minimum hold.
+// The holds are released by the next slice of deferred work, as when a minimum hold expires.
 void LockTable::State::end_forbidden_min_holds() {
   std::vector<Lease*> forbidden;
   for (const auto& [until_ms, id] : leases.kept()) {
@@ -107,7 +107,7 @@ bool LockTable::State::end_if_forbidden(Claim& wait, Applied& out) {
   return true;
 }
 
-// The lease has another name now.
+// Re-evaluates a lease's holds, keys and waits after its owner's identity has changed.
 void LockTable::State::enforce_rules(Lease& lease, Applied& out) {
   if (!meta.rules_enabled) return;
   for (Claim* hold = lease.holds.front(); hold != nullptr; hold = ClaimsOfLease::next(hold)) {
@@ -116,7 +116,7 @@ void LockTable::State::enforce_rules(Lease& lease, Applied& out) {
   for (Key* key = lease.keys.front(); key != nullptr; key = KeysOfLease::next(key)) {
     mark_forbidden(*key);
   }
-  // The claims of one request are neighbours here, and end together.
+  // The claims of one request are adjacent in this list, and are removed together.
   Claim* before_request = nullptr;
   for (Claim* wait = lease.waits.front(); wait != nullptr;) {
     Claim* const next = ClaimsOfLease::next(wait);

@@ -55,7 +55,7 @@ std::vector<std::string> boundaries_of(const std::string& prefix) {
   return {prefix, prefix + '\0', prefix + '/', prefix + '0'};
 }
 
-// The next shorter prefix that reaches this one: "a/b", "a/", "a", "".
+// The next shorter prefix that covers this one: "a/b", "a/", "a", "".
 std::string_view shorter_prefix(std::string_view prefix) {
   if (prefix.back() == '/') return prefix.substr(0, prefix.size() - 1);
   const size_t slash = prefix.rfind('/');
@@ -122,7 +122,7 @@ const std::string* RuleTable::next_boundary(std::string_view name) const {
 
 // -- verdicts -------------------------------------------------------------------------------------
 
-// The most particular rule decides: certificate, name, the most generous group, everybody.
+// The most specific rule wins: certificate, then name, then most permissive group, then everybody.
 const RuleRow* RuleTable::rule_at(std::string_view prefix, const Principal& who) const {
   const auto rules = by_prefix_.find(prefix);
   if (rules == by_prefix_.end()) return nullptr;
@@ -150,7 +150,7 @@ const RuleRow* RuleTable::ban_for(std::string_view who) const {
                                                                            : nullptr;
 }
 
-// A4: `none` at "" wins over everything, unless it is the rule for everybody.
+// A4: `none` at "" is a ban, which overrides all other rules, unless it is the rule for everybody.
 const RuleRow* RuleTable::ban_of(const Principal& who) const {
   if (!who.is_named() || who.local_admin) return nullptr;
   if (HF_MUTANT(ban_is_a_plain_rule)) return nullptr;
@@ -177,7 +177,7 @@ Verdict RuleTable::judge(const Principal& who, std::string_view name) const {
   Verdict longest;
   for (std::string_view prefix = name;; prefix = shorter_prefix(prefix)) {
     if (const RuleRow* rule = rule_at(prefix, who)) {
-      // A4: a longer rule never reduces `admin`. Else a deputy could lock out the one above.
+      // A4: a longer prefix never reduces `admin`, or a delegate could lock out its superior.
       const bool is_reduced = longest.rule != nullptr && HF_MUTANT(admin_is_reduced);
       if (rule->right == Right::kAdmin && !is_reduced) return {Right::kAdmin, rule};
       if (longest.rule == nullptr) longest = {rule->right, rule};
@@ -186,7 +186,7 @@ Verdict RuleTable::judge(const Principal& who, std::string_view name) const {
   }
 }
 
-// A9. The names differ only where a rule names one of them in full.
+// A9: all generated names share one verdict, except those that a rule names in full.
 Verdict RuleTable::judge_sequence(const Principal& who, const std::string& key) const {
   const std::string never_given = key + std::string(base::kSequenceDigits, '0');
   Verdict worst = judge(who, never_given);

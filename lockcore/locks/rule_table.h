@@ -1,4 +1,4 @@
-// The rules of access, and what they allow a principal (docs/access.md).
+// The access rules, and the permissions that they give a principal (docs/access.md).
 #pragma once
 
 #include <functional>
@@ -17,36 +17,36 @@ namespace holdfast::locks {
 
 struct Verdict {
   base::Right right = base::Right::kNone;
-  const base::RuleRow* rule = nullptr;  // null: no rule applies, or a local administrator asks
+  const base::RuleRow* rule = nullptr;  // null: no rule applies, or the caller is a local admin
 };
 
-// As `lockctl acl set` takes it: "@staff billing/ read".
+// Formats a rule as the arguments of `lockctl acl set`, such as "@staff billing/ read".
 std::string rule_text(const base::RuleRow& rule);
-// Is the rule for this name, one of its groups, its certificate, or for everybody?
+// Whether the rule is for this principal's name, one of its groups, its certificate, or everybody.
 bool applies_to(const base::RuleRow& rule, const base::Principal& who);
-// Does a rule with this prefix reach the name? "a" reaches "a" and "a/b", but not "ab".
+// Whether a rule with this prefix covers the name. "a" covers "a" and "a/b", but not "ab".
 bool reaches(std::string_view prefix, std::string_view name);
 
-// Pointers to rules are good until the table changes.
+// Stores and evaluates the access rules. Pointers to rules are valid until the table changes.
 class RuleTable {
  public:
   size_t size() const { return named_.size(); }
   const base::RuleRow* find(const base::RuleKey& key) const;
   bool names(std::string_view who) const { return named_.contains(who); }  // in any rule
   void set(base::RuleRow row);
-  void remove(const base::RuleKey& key);  // it exists
+  void remove(const base::RuleKey& key);  // the rule must exist
   // Calls visit(rule) in the order of the keys, from `first` on, while it returns true.
   void visit_from(const base::RuleKey& first,
                   const std::function<bool(const base::RuleRow&)>& visit) const;
 
   // `name` is a lock, a key, a prefix that ends in a slash, or "" for the cell as a whole.
   Verdict judge(const base::Principal& who, std::string_view name) const;
-  // The worst verdict of all the names that a sequential put under this key may get.
+  // The least permissive verdict among the names that a sequential put under `key` may generate.
   Verdict judge_sequence(const base::Principal& who, const std::string& key) const;
   const base::RuleRow* ban_of(const base::Principal& who) const;
-  // Only the ban of its own certificate cuts a node off. All nodes may share a name or a group.
+  // Only a ban of its own certificate excludes a node, because all nodes may share a name or group.
   const base::RuleRow* ban_of_node(const base::Principal& who) const;
-  // All names from this one up to the result have the same verdict. Null: all later names have.
+  // Returns the next name at which the verdict may change, or null if there is none.
   const std::string* next_boundary(std::string_view name) const;
 
   void take_changes(base::Changes<base::RuleRow, base::RuleKey>& out);
@@ -58,12 +58,12 @@ class RuleTable {
   const base::RuleRow* rule_at(std::string_view prefix, const base::Principal& who) const;
 
   std::map<std::string, RulesOfPrefix, std::less<>> by_prefix_;
-  std::multiset<std::string, std::less<>> named_;       // the who of each rule
+  std::multiset<std::string, std::less<>> named_;       // the `who` of each rule
   std::multiset<std::string, std::less<>> boundaries_;  // where each prefix begins and ends
-  std::map<base::RuleKey, bool> changed_;               // and whether state.db has the rule
+  std::map<base::RuleKey, bool> changed_;               // the value: whether state.db has the rule
 };
 
-// What one principal may do, as of now. A view: the table and the principal must outlive it.
+// One principal's current permissions. This is a view: the table and the principal must outlive it.
 class Rights {
  public:
   Rights() = default;  // the rules are disabled: everybody may do everything
@@ -75,16 +75,16 @@ class Rights {
   bool has_name_of(const base::Owner& owner) const;
   bool is_owner(const base::Owner& owner) const { return is_admin() || has_name_of(owner); }
 
-  // Each refusal names the missing right and the rule.
+  // These functions return an error that names the missing permission and the rule, or nullopt.
   Refusal refuse(base::Right right, std::string_view name) const;
   Refusal refuse_sequence(const std::string& key) const;
   Refusal refuse_banned() const;
-  Refusal refuse_without_use() const;  // the principal may use nothing at all
-  // A lease belongs to its name. One without a name belongs to everybody who knows its id.
+  Refusal refuse_without_use() const;  // refuses a principal that has `use` nowhere
+  // Only a lease's owner or an administrator may use it, unless the owner is unauthenticated.
   Refusal refuse_lease(const base::LeaseRow& lease) const;
 
-  // For a walk through a table in the order of its names: the first entry from `entry` on that the
-  // principal may read. It jumps over the others, so hidden names cost nothing.
+  // Returns the first entry from `entry` on that the principal may read, in a table sorted by name.
+  // It skips whole ranges of unreadable names, so they add no cost per name.
   template <class Map, class Iterator>
   Iterator first_readable(Map& table, Iterator entry) const {
     while (entry != table.end() && !may_read(entry->first)) {
@@ -99,7 +99,7 @@ class Rights {
   const base::Principal* who_ = nullptr;
 };
 
-// A11: the owner of an expired certificate may renew and release, and gets nothing new.
+// A11: the owner of an expired certificate may renew and release, but can't acquire anything new.
 Refusal refuse_expired(const base::Principal& who);
 
 }  // namespace holdfast::locks
