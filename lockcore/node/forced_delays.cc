@@ -1,7 +1,7 @@
 // L7: the lock-delay of a forced release counts from the moment when a leader has applied it.
 //
-// apply() counts the delay from the time of the batch. But until the batch is applied, renewals
-// tell the holder that all is well. So the time in between is taken out of cell time.
+// apply() counts the delay from the batch's timestamp. But until the batch is applied, renewals
+// still tell the holder that it has the lock. So that interval is excluded from cell time.
 #include <algorithm>
 #include <string_view>
 #include <variant>
@@ -35,8 +35,8 @@ void Node::State::follow_forces(const locks::Batch& batch, base::Revision before
   leader->since_cell_ms = meta.cell_time_ms;
 }
 
-// A record doesn't say why a delay runs. But only a living lease can have been told that all is
-// well.
+// A state loaded from state.db doesn't show why a delay is running. Assume a forced release if a
+// live lease has a lock-delay, because only a live lease can have been renewed since the release.
 void Node::State::assume_force() {
   if (!table.next_delay_end()) return;
   bool has_delay = false;
@@ -48,9 +48,9 @@ void Node::State::assume_force() {
   if (has_delay) last_force = {table.meta().leader, table.meta().cell_time_ms};
 }
 
-// Counter-example: the followers choose and apply a force, and count on. The leader waits for its
-// own disk, and renews the holder's lease until it resigns. Only a later time or a later leader in
-// the log shows that this is over.
+// Whether the holder may not yet know of the last forced release. For example, the followers apply
+// the release and their cell time advances, while the leader waits for its own disk and renews the
+// holder's lease until it resigns. Only a later time or leader in the log rules this out.
 bool Node::State::may_force_be_untold() const {
   return last_force.leader == table.meta().leader && last_force.leader &&
          last_force.cell_ms == table.meta().cell_time_ms && !HF_MUTANT(successor_uses_up_delay);

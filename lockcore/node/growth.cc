@@ -1,5 +1,5 @@
-// What may not be added while the disks are nearly full. What ends something, or only goes on, may:
-// leases are renewed and locks released for as long as anybody has some.
+// Rejects commands that add data while the disks are nearly full. Other commands still work, so
+// existing leases can be renewed and locks released.
 #include <algorithm>
 #include <string>
 #include <variant>
@@ -15,7 +15,7 @@ bool puts(const std::vector<locks::TxnOp>& operations) {
   });
 }
 
-// A client is small, and whoever wants to release a lock needs to be one.
+// Registering a client doesn't count: its row is small, and releasing a lock requires a client.
 bool adds_something(const locks::Body& body) {
   if (const auto* txn = std::get_if<locks::Txn>(&body)) {
     return puts(txn->then) || puts(txn->orelse);
@@ -48,12 +48,12 @@ std::optional<base::Error> Node::State::refuse_growth(const locks::Body& body) c
                      {{"limit", "diskSpace"}, {"nodes", nodes}}};
 }
 
-// Much may have been admitted before the disks ran short: more than their reserve takes.
+// Rechecks a batch: commands admitted before the disks became nearly full could exceed the reserve.
 void Node::State::drop_growth(locks::Batch& batch, Effects& fx) {
   if (replica.room().without.empty()) return;
   std::erase_if(batch.commands, [&](const locks::Command& command) {
     const locks::OpId& op = command.op;
-    // G7: an earlier copy may have taken effect meanwhile. Then this one adds nothing.
+    // G7: don't reject a retry whose earlier copy has taken effect. It adds nothing.
     const bool is_new = table.op_state(op.client, op.number) == locks::OpState::kNew;
     if (!is_new && leader->tickets.find(op.client) == nullptr) return false;
     const std::optional<base::Error> refusal = refuse_growth(command.body);

@@ -1,5 +1,5 @@
-// A node's view of the leader as one number, so that a client can wait for it to change
-// (Cell.status in rpc/holdfast.capnp). It is only a hint: an equal number delays an answer.
+// Hashes a node's view of the leader into one number, so that a client can wait for it to change
+// (Cell.status in rpc/holdfast.capnp). It is only a hint: a collision merely delays a response.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 
 namespace holdfast::node {
 
-constexpr uint64_t kNoLeaderNews = 1;  // 0 is the answer of an older release
+constexpr uint64_t kNoLeaderNews = 1;  // 0 is what an older release reports
 
 inline uint64_t leader_news(const Node& node) {
   const paxos::Replica& replica = node.replica();
@@ -22,7 +22,7 @@ inline uint64_t leader_news(const Node& node) {
   return news | uint64_t{1} << 63;
 }
 
-// The loss of a leader is no news: the client could do nothing but ask again.
+// Losing the leader doesn't count as a change, because the client could only ask again.
 constexpr bool is_news(uint64_t news, uint64_t seen) {
   return news != seen && news != kNoLeaderNews;
 }

@@ -8,7 +8,7 @@
 
 namespace holdfast::node {
 
-// How the history's note begins when a node is added, and when it is promoted.
+// These two return how the history's note begins when a node is added, and when it is promoted.
 inline std::string added_note_prefix(base::NodeId id) {
   return "node " + std::to_string(id.value) + " at ";
 }
@@ -16,7 +16,7 @@ inline std::string promoted_note_prefix(base::NodeId id) {
   return "node " + std::to_string(id.value) + " is a voter";
 }
 
-// Follows the address in the refusal of a second member at the address of `owner`.
+// The text after the address, in the error for a second member at the address of `owner`.
 inline std::string address_taken_text(base::NodeId owner) {
   return " is the address of node " + std::to_string(owner.value) + " already";
 }

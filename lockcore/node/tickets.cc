@@ -26,7 +26,7 @@ std::optional<Ticket> Node::give_ticket(const base::Principal& caller, uint64_t 
   State& state = *state_;
   if (!state.is_active() || state.replica.config().level < base::kShortWayLevel)
     return std::nullopt;
-  // Who may not register hears why from the log.
+  // Issue no ticket if registration would fail. The client then registers normally, and learns why.
   if (locks::RegisterClient{ttl_ms}.check() || state.table.rights_of(caller).refuse_without_use()) {
     return std::nullopt;
   }
@@ -39,8 +39,8 @@ std::optional<Ticket> Node::give_ticket(const base::Principal& caller, uint64_t 
   return Ticket{client, state.cell_time_ms(now) + ttl_ms};
 }
 
-// P13: under a later leader the registration does nothing. That leader may have told the client
-// that nothing was ever done under this id.
+// P13: the registration names its ballot, and has no effect under a later leader. That leader may
+// have told the client that nothing was ever executed under this id.
 void Node::State::use_ticket(const locks::Command& first) {
   const base::ClientId client = first.op.client;
   Tickets::Entry* ticket = leader->tickets.find(client);

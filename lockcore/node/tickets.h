@@ -1,8 +1,8 @@
-// Tickets: client ids that the leader gives out before they are registered (G7).
+// Tickets: client ids that the leader issues before they are registered (G7).
 //
-// A ticket costs no commit. The first command under it puts the registration ahead of itself, in
-// the same batch. A ticket is good once, for one caller, and under this leader only. So a copy that
-// comes after its client was forgotten meets an unknown client, and does nothing.
+// Issuing a ticket needs no commit. The first command that uses it is preceded by the registration,
+// in the same batch. A ticket is valid once, for one caller, and only under this leader. So a late
+// duplicate can't recreate a client that has been forgotten.
 #pragma once
 
 #include <cstdint>
@@ -25,10 +25,10 @@ class Tickets {
     std::string name;
     std::string certificate;
     uint64_t ttl_ms = 0;   // of the client's record
-    bool is_used = false;  // its registration is proposed, and not applied yet
+    bool is_used = false;  // its registration is queued or proposed, but not yet applied
   };
 
-  // The oldest unused one makes room. Its client then registers by a commit.
+  // At the limit, evicts the oldest ticket if it is unused. Its client must then register normally.
   void add(base::ClientId client, const base::Principal& caller, uint64_t ttl_ms);
   Entry* find(base::ClientId client);
   void remove(base::ClientId client) { entries_.erase(client); }
@@ -36,7 +36,7 @@ class Tickets {
 
  private:
   std::unordered_map<base::ClientId, Entry> entries_;
-  std::deque<base::ClientId> given_;  // the oldest first; also those that are gone
+  std::deque<base::ClientId> given_;  // oldest first; includes tickets that were removed
 };
 
 }  // namespace holdfast::node
