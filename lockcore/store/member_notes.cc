@@ -99,7 +99,7 @@ base::ConfigVersion put_config_version(Connection& db, const base::Config& confi
   return {config.version.value - 1};
 }
 
-// Versions only grow in a cell. So the note doesn't match a configuration that was stored later.
+// A cell's versions only grow, so a stale note can't match a configuration that was stored later.
 base::ConfigVersion read_config_version(Connection& db, const base::Config& config) {
   for (const ConfigVersionRow& row : read_notes<ConfigVersionRow>(db)) {
     if (row.cell == config.cell && row.version == config.version.next()) return row.version;

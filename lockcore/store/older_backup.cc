@@ -18,12 +18,12 @@
 namespace holdfast::store {
 namespace {
 
-// A start removes an unfinished state file of this name.
+// Startup removes a file of this name, as it would any unfinished state file.
 constexpr const char* kCopyName = "/state-1.db.new";
-// The copy, its WAL, and as much again for the node itself.
+// Space is needed for the copy, its WAL, and as much again for the node itself.
 constexpr uint64_t kRoomPerByte = 3;
 
-// Empties the fields of a row that came with a level above this one.
+// Clears the fields of a row that were added by feature levels above `level`.
 struct WithoutLaterFields {
   void operator()(const char*, const auto&) {}
   void digested_last(const char*, const auto&) {}
@@ -71,8 +71,8 @@ void lower_table(Connection& db, base::FeatureLevel level) {
   });
 }
 
-// Older releases expect that a client's id is no higher than the revision. Each registration took a
-// revision, so there are enough of those.
+// Gives ticket clients low ids, because older releases expect a client's id to be at most the
+// revision. Each registration consumed a revision, so enough low ids are free.
 void renumber_tickets(Connection& db) {
   std::vector<base::ClientRow> clients;
   for_each_row<base::ClientRow>(db, [&](base::ClientRow& row) { clients.push_back(row); });
@@ -107,8 +107,8 @@ void renumber_tickets(Connection& db) {
   renumber.operator()<base::AnswerRow>([](auto& row) -> auto& { return row.key.client; });
 }
 
-// What goes here belongs to leases and clients, which end at a restore, or is a name or a
-// permit number in the history.
+// Downgrades the copy to `level`. The data that this drops either belongs to leases and clients,
+// which a restore discards, or is an identity or a permit number in the history.
 void lower(Connection& db, StateMeta meta, base::FeatureLevel level) {
   db.exec("BEGIN");
   if (level < base::kShortWayLevel) renumber_tickets(db);
@@ -129,7 +129,7 @@ void lower(Connection& db, StateMeta meta, base::FeatureLevel level) {
   db.checkpoint();
 }
 
-// `from` is in a transaction, so this is the state after one slot.
+// `from` must be in a transaction, so that the copy is the state as of one slot.
 void copy_pages(Connection& from, Connection& to, const std::atomic<bool>& stop) {
   constexpr int kPagesPerLook = 256;
   sqlite3_backup* backup = sqlite3_backup_init(to.handle(), "main", from.handle(), "main");
@@ -153,7 +153,7 @@ void require_room(FileSystem& files, const std::string& dir, uint64_t record_byt
 
 }  // namespace
 
-// Makes none if the record hasn't reached the slot that is asked for.
+// Makes no copy if state.db hasn't reached the requested slot.
 void OlderBackup::make_copy(const std::string& record, const OlderBackupQuery& query,
                             const std::atomic<bool>& stop) {
   const base::FeatureLevel level = query.level;

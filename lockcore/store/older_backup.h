@@ -1,5 +1,5 @@
-// A backup for a client of an older release, which can't read the record's own format (S5): a copy
-// of state.db without what later feature levels added. Used by one thread, beside the writer.
+// Makes a backup for a client of an older release, which can't read state.db's current format (S5):
+// a copy without what later feature levels added. Used by one thread, concurrently with the writer.
 #pragma once
 
 #include <atomic>
@@ -16,8 +16,8 @@
 namespace holdfast::store {
 
 struct OlderBackupQuery {
-  base::FeatureLevel level;  // that the client knows
-  base::SnapshotId id = 0;   // 0: of a copy that holds the state through `at_least`
+  base::FeatureLevel level;  // the highest level that the client knows
+  base::SnapshotId id = 0;   // 0: any copy that holds the state through `at_least`
   uint64_t offset = 0;
   size_t max_bytes = 0;
   base::Slot at_least;
@@ -27,20 +27,21 @@ class OlderBackup {
  public:
   explicit OlderBackup(FileSystem& files = FileSystem::real()) : files_(files) {}
 
-  // A part without an id: that copy is gone, or the record is behind. `record` is the path of the
-  // state database. One with rules or capacities that the client doesn't know keeps its format,
-  // since a restore would lose them. Copying ends with an error once `stop` is set.
+  // Reads a part of the copy of `record`, the path of state.db. A part without an id means that the
+  // copy is gone, or that state.db is behind `at_least`. If there are access rules or capacities
+  // that the client doesn't know, the format isn't downgraded, because a restore would lose them.
+  // Setting `stop` aborts the copying with an error.
   std::variant<base::SnapshotPart, base::Error> read(const std::string& record,
                                                      const OlderBackupQuery& query,
                                                      const std::atomic<bool>& stop);
-  void drop() { copy_.reset(); }  // gives its room on the disk back
+  void drop() { copy_.reset(); }  // frees the copy's disk space
 
  private:
   void make_copy(const std::string& record, const OlderBackupQuery& query,
                  const std::atomic<bool>& stop);
 
   FileSystem& files_;
-  std::unique_ptr<File> copy_;  // open, and without a name
+  std::unique_ptr<File> copy_;  // open, but unlinked
   base::FeatureLevel level_;
   base::SnapshotPart head_;  // without offset and bytes
 };

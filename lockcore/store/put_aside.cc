@@ -16,13 +16,13 @@ constexpr const char* kNote = "gave-way";
 constexpr const char* kListNote = "log.founders";
 constexpr const char* kLog = "log.db";
 
-// What `gave-way` says: "revision 57\nfolder gave-way-00c0ffee\n".
+// The contents of `gave-way`, such as "revision 57\nfolder gave-way-00c0ffee\n".
 struct Note {
   base::Revision given_out;
   std::string folder;
 };
 
-// All that belongs to the databases, and what is named like it.
+// Whether the file belongs to one of the databases, or has a similar name.
 bool is_of_cell(const std::string& name) {
   return name.find('/') == std::string::npos &&
          (name.starts_with("log.") || name.starts_with("state.") || name.starts_with("state-"));
@@ -34,14 +34,14 @@ std::vector<std::string> files_of_cell(const std::string& dir, FileSystem& files
   return names;
 }
 
-// Some file systems have folders only as parts of names.
+// In some FileSystem implementations, a directory exists only as a prefix of file names.
 bool has_folder(const std::string& dir, const std::string& folder, FileSystem& files) {
   return std::ranges::any_of(files.list(dir), [&](const std::string& name) {
     return name == folder || name.starts_with(folder + "/");
   });
 }
 
-// Whole or not at all.
+// Writes the file atomically and durably.
 void write_file(const std::string& dir, const std::string& name, const std::string& text,
                 FileSystem& files) {
   const std::string path = dir + "/" + name, draft = path + ".new";
@@ -78,11 +78,11 @@ std::optional<Note> read_note(const std::string& dir, FileSystem& files) {
           "issued. If no resource remembers that cell's tokens, remove it and start again");
 }
 
-// The state first: without it no build serves from what is left. The log last: where it is, the
-// rest is too.
+// Moves the state files first, because no build serves from a directory without them. Moves log.db
+// last, so that its presence in `folder` shows that the move is complete.
 void move_files(const std::string& dir, const std::string& folder, FileSystem& files) {
   const std::string to = dir + "/" + folder;
-  files.hold(to);  // makes the folder
+  files.hold(to);  // creates the subdirectory
   std::vector<std::string> names = files_of_cell(dir, files);
   std::ranges::sort(names, std::greater());
   for (const std::string& name : names) {
@@ -104,7 +104,7 @@ std::string put_aside(const std::string& dir, base::CellId cell, base::Revision 
   char id[17];
   std::snprintf(id, sizeof id, "%016llx", static_cast<unsigned long long>(cell.value));
   std::string folder = std::string(kNote) + "-" + id;
-  // It may have been put back, and give way again.
+  // The same cell may have been archived before, and then moved back.
   for (int n = 2; files.exists(dir + "/" + folder + "/" + kLog); ++n) {
     folder = std::string(kNote) + "-" + id + "-" + std::to_string(n);
   }
@@ -120,7 +120,7 @@ base::Revision finish_putting_aside(const std::string& dir, FileSystem& files) {
   const std::optional<Note> note = read_note(dir, files);
   if (!note) return {};
   const std::string folder = dir + "/" + note->folder;
-  // Nothing was moved yet: the cell may have been used since, by an older build.
+  // If nothing was moved yet, leave the files: an older build may have used the cell since then.
   const bool has_begun =
       has_folder(dir, note->folder, files) && !files_of_cell(folder, files).empty();
   if (has_begun && !files.exists(folder + "/" + kLog)) move_files(dir, note->folder, files);

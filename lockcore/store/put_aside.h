@@ -1,9 +1,9 @@
-// A cell that gives way to another: the files of its directory go into a folder within, as the
-// directory itself may be a mount, or its parent another user's. Whatever the moment at which the
-// process dies, the next start goes on from there.
+// Archives the files of a cell that is replaced by another. They move into a subdirectory, because
+// the data directory may be a mount point, or its parent may belong to another user. If the process
+// dies midway, the next start completes the move.
 //
-// What it leaves is the file `gave-way`: how far its revisions went, so that those of the next cell
-// begin above them.
+// The file `gave-way` remains. It holds the old cell's highest revision, so that the next cell's
+// revisions start above it.
 #pragma once
 
 #include <string>
@@ -13,16 +13,16 @@
 
 namespace holdfast::store {
 
-// Nobody may have the databases open; their WALs count no more. Returns the folder's name.
+// The databases must be closed, and their WALs checkpointed. Returns the subdirectory's name.
 std::string put_aside(const std::string& dir, base::CellId cell, base::Revision given_out,
                       FileSystem& files = FileSystem::real());
 
-// At every start, before log.db is opened: ends what was interrupted. Through which revision cells
-// that gave way here gave them out; 0: there were none. Throws StoreError.
+// Completes an interrupted put_aside(). Call it at every start, before opening log.db. Returns the
+// highest revision of the cells archived here, or 0 if there were none. Throws StoreError.
 base::Revision finish_putting_aside(const std::string& dir, FileSystem& files = FileSystem::real());
 
-// A cell of one that was founded by a list gives way to no other by itself: its directory says so.
-// For whoever has it open.
+// Marks a single-node cell as bootstrapped from a cluster list, so that it is never replaced
+// automatically. The caller must have the data directory open.
 void note_founded_by_list(const std::string& dir, const std::string& list,
                           FileSystem& files = FileSystem::real());
 bool was_founded_by_list(const std::string& dir, FileSystem& files = FileSystem::real());

@@ -19,7 +19,7 @@ struct SharedPlace {
   std::atomic<char*> page{nullptr};
   std::atomic<bool> is_lost{false};
 };
-// What the handler looks at. A process has one or two.
+// The mapped pages that the SIGBUS handler checks. A process normally has one or two.
 std::array<SharedPlace, 64> shared_places;
 std::mutex taking_places;
 struct sigaction handler_before;
@@ -29,7 +29,7 @@ size_t page_bytes() {
   return kBytes;
 }
 
-// Called in the thread that writes. mmap() is a plain system call.
+// Runs in the thread whose store faulted. mmap() is safe here because it is a plain system call.
 void on_bus_error(int, siginfo_t* info, void*) {
   const int error = errno;
   const auto* const at = static_cast<char*>(info->si_addr);
@@ -42,7 +42,7 @@ void on_bus_error(int, siginfo_t* info, void*) {
     errno = error;
     return;
   }
-  ::sigaction(SIGBUS, &handler_before, nullptr);  // somebody else's: it comes again at once
+  ::sigaction(SIGBUS, &handler_before, nullptr);  // not our page: fault again in the old handler
 }
 
 void handle_bus_errors() {

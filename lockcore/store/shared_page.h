@@ -1,10 +1,9 @@
-// The first bytes of a file, through memory that is shared with it.
+// A shared memory mapping of a file's first page, which survives write faults.
 //
-// The kernel may need room on the disk, or the disk itself, for the first write into a page after
-// it was written back: on btrfs always, on others once they have met an error. If it doesn't get
-// that, the process is sent SIGBUS in the middle of its memcpy. So a handler puts nobody's memory
-// in the page's place, and what is written next goes to the file by a call, which says what is
-// wrong.
+// The first store to a page after writeback may need disk space or disk access: always on btrfs,
+// and on other file systems after an error. If that fails, the process gets SIGBUS in the middle of
+// its memcpy. A signal handler then maps anonymous memory over the page, and write() returns false.
+// The caller falls back to a system call, which reports the error.
 #pragma once
 
 #include <cstddef>
@@ -16,18 +15,18 @@ namespace holdfast::store {
 
 class SharedPage {
  public:
-  // Null: it can't be mapped, or too many are. Calls do as well.
+  // Returns null if the file can't be mapped, or too many are. The caller then uses system calls.
   static std::unique_ptr<SharedPage> of(int fd);
   ~SharedPage();
   SharedPage(const SharedPage&) = delete;
   SharedPage& operator=(const SharedPage&) = delete;
 
-  // False: it didn't reach the file, and nothing will any more.
+  // Returns false if the bytes didn't reach the file. All later writes then fail too.
   bool write(size_t offset, std::string_view bytes);
 
  private:
   explicit SharedPage(size_t place) : place_(place) {}
-  const size_t place_;  // in the handler's list
+  const size_t place_;  // the index in the signal handler's table
 };
 
 }  // namespace holdfast::store

@@ -12,29 +12,30 @@ namespace {
 
 constexpr uint64_t kMostBytes = 16 * 1024 * 1024;
 constexpr uint64_t kPartOfDisk = 8;
-// In reserves, the one that is kept included: with less than the first it is given up, with more
-// than the second made again.
+// Free space in multiples of the reserve, including the reserve itself. The reserve file is deleted
+// below kShort, and recreated at kEnough.
 constexpr uint64_t kShort = 2;
 constexpr uint64_t kEnough = 3;
-// And when it is time to say so: less than that, or than a tenth of the disk, or than a gigabyte,
-// or than a snapshot may take.
+// The disk is low if its free space is less than kLow reserves, a tenth of the disk (at most
+// kLowBytes), or what a snapshot may need.
 constexpr uint64_t kLow = 4;
 constexpr uint64_t kLowPart = 10;
 constexpr uint64_t kLowBytes = 1024 * 1024 * 1024;
-// With less, a few large values make any disk nearly full, and no warning would come first.
+// The minimum of low_mark(). With less, a few large values could fill the disk without a warning.
 constexpr uint64_t kLeastRoom = 16 * 1024 * 1024;
-// A snapshot's WAL counts with at most this part of the disk: else a small disk is low when empty.
+// A snapshot's WAL counts as at most a quarter of the disk, or a small disk would always be low.
 constexpr uint64_t kSnapshotWalPart = 4;
-// Bytes of rows for one byte of commands. A value is in its key's row and in its event, and half a
-// copy more covers the other columns. A value of little more than 1 kB takes a page of 4 kB, which
-// is the worst case, and is assumed until a write was measured.
+// Bytes of rows per byte of commands. A value is stored in its key's row and in its event, and half
+// a copy more covers the other columns. In the worst case, a value of just over 1 kB takes a 4 kB
+// page. That case is assumed until a write has been measured.
 constexpr double kLeastCopies = 2.5;
 constexpr double kFirstCopies = 6;
 constexpr double kMostCopies = 16;
-constexpr uint64_t kMeasuredBytes = 256 * 1024;  // a smaller write is mostly pages that it touches
-// A busy cell proposes so much more until the leader has heard that disks are short.
+// The smallest write that is measured. Smaller ones are dominated by page overhead.
+constexpr uint64_t kMeasuredBytes = 256 * 1024;
+// How much more a busy cell may propose before the leader hears that the disks are nearly full.
 constexpr uint64_t kBytesUnderWay = 2 * base::kMaxBytesInFlight;
-// Nobody fills so much of a disk between two looks.
+// accept() checks the disk at most once per kBetweenLooks, and only within kFarFromFull of full.
 constexpr auto kBetweenLooks = std::chrono::milliseconds(5);
 constexpr uint64_t kFarFromFull = 256 * 1024 * 1024;
 
@@ -85,10 +86,10 @@ bool SpaceReserve::judge(const Room& room) {
   space_.size = room.size;
   space_.available = room.free;
   space_.history = now.record.history;
-  // A file that was made on a larger disk must not hide that this one is full.
+  // Cap the reserve: a file that was created on a larger disk must not hide that this one is full.
   space_.free = room.free + std::min(kept_, reserve);
   space_.is_low = space_.free < low_mark(room.size, now.record.bytes, space_.is_low);
-  // Free pages take new rows, but not the WALs or the log: these need a reserve of the disk itself.
+  // Free pages can hold new rows, but not the WALs or the log, which need real free space.
   const uint64_t with_pages = (space_.is_short ? kEnough : kShort) * reserve;
   const uint64_t without_pages = reserve + (space_.is_short ? reserve / 4 : 0);
   space_.is_short = space_.free + now.record.free_pages < with_pages + now.bytes_to_come(false) ||
@@ -172,7 +173,7 @@ void SpaceReserve::give_up() {
   kept_ = 0;
 }
 
-// Without it the node is no worse off than one that had none.
+// Creates the reserve file. A failure is ignored, because the node can run without one.
 void SpaceReserve::keep_back(uint64_t reserve) {
   if (reserve == 0) return;
   try {

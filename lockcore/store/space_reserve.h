@@ -1,15 +1,14 @@
-// A part of the disk that is kept back for the node: a file that is removed when little is left,
-// before a write fails.
+// Reserves disk space for the node in a file, which is deleted before the disk fills up.
 //
-// From then on nothing may be added that stays (is_short), while what ends and what only goes on
-// finds room for a long time. Once there is room again the file is made anew.
+// While the disk is nearly full (is_short), no data may be added, and the freed space lets releases
+// and renewals continue for a long time. The file is recreated once there is enough space again.
 //
-// A command takes most of its room long after it was accepted: state.db's WAL gets its rows a
-// second later, and the main file later still. That room is counted in advance, by how much the
-// last large write really took. Free pages of state.db count as room, so deleting keys ends a
+// A command uses most of its space long after it was accepted: its rows reach state.db's WAL a
+// second later, and the main file later still. That space is counted in advance, based on how much
+// the last large write took. Free pages in state.db count as free space, so deleting keys ends a
 // shortage.
 //
-// Any thread may call it. It costs a call to the system a few hundred times a second at most.
+// SpaceReserve is thread-safe. It queries the file system at most a few hundred times a second.
 #pragma once
 
 #include <chrono>
@@ -27,15 +26,15 @@ namespace holdfast::store {
 
 inline constexpr const char* kReserveFile = "reserve";
 
-// How much is kept back on a disk of this size: 16 MiB, or an eighth of a small one.
+// The size of the reserve on a disk of this size: 16 MiB, or an eighth of a small disk.
 uint64_t reserve_bytes(uint64_t disk_bytes);
 
-// A disk with less free space is low, if state.db takes `record_bytes`. A disk that was low
-// needs more, else the warning would come and go.
+// The free space below which a disk counts as low, if state.db takes `record_bytes`. The threshold
+// is higher if the disk was already low, so that the warning doesn't flap.
 uint64_t low_mark(uint64_t disk_bytes, uint64_t record_bytes, bool was_low);
 
-// The log's old rows and the history may each take so much of a disk. Nobody can delete either, so
-// they must never be what fills it.
+// The most space that the log's old rows and the history may each take. Users can't delete either,
+// so they must never be what fills the disk.
 constexpr uint64_t share_of_disk(uint64_t disk_bytes) {
   return disk_bytes / 8;
 }
@@ -44,39 +43,39 @@ class SpaceReserve {
  public:
   using Clock = std::function<std::chrono::steady_clock::time_point()>;
 
-  // `dir` need not exist yet. Removes what an earlier process kept back if that is needed now: else
-  // a node that the full disk ended could not start on it.
+  // `dir` need not exist yet. If space is short, deletes the reserve file of an earlier process, so
+  // that a node that exited on a full disk can restart.
   explicit SpaceReserve(std::string dir, FileSystem& files = FileSystem::real(),
                         Clock clock = std::chrono::steady_clock::now);
 
   struct Space {
     uint64_t size = 0;       // of the disk; 0: not known
-    uint64_t free = 0;       // with what is kept back
-    bool is_low = false;     // it is time to make room: a snapshot might not fit
-    bool is_short = false;   // the reserve is given up
-    uint64_t available = 0;  // without what is kept back
+    uint64_t free = 0;       // including the reserve
+    bool is_low = false;     // space should be freed: a snapshot might not fit
+    bool is_short = false;   // nearly full: no data may be added
+    uint64_t available = 0;  // excluding the reserve
     uint64_t history = 0;    // see FileUse
     bool operator==(const Space&) const = default;
   };
-  Space space() const;  // as of the last look; never waits for the disk
-  // Called by whichever thread finds that is_low or is_short has changed.
+  Space space() const;  // as of the last check; never waits for the disk
+  // Sets a callback, which runs on whichever thread finds that is_low or is_short has changed.
   void on_change(std::function<void()> call);
 
   Space look();
-  // For a file of this size, as far as is known.
+  // Whether a file of this size fits. True if the disk's size is unknown.
   bool has_room_for(uint64_t bytes);
-  // So many bytes of commands, through this slot, are about to be written into log.db.
+  // Reports that `bytes` of commands, through slot `through`, are about to be written to log.db.
   void accept(base::Slot through, uint64_t bytes);
-  // state.db has everything through this slot. The write added `wal_bytes` to its WAL.
+  // Reports that state.db is written through slot `through`, which added `wal_bytes` to its WAL.
   void recorded(base::Slot through, uint64_t wal_bytes, const FileUse& record);
-  // After anything else that changes state.db's files, such as a checkpoint.
+  // Call this after any other change of state.db's files, such as a checkpoint.
   void set_record(const FileUse& record);
 
  private:
-  // What is not on the disk yet, and the room that state.db's files have for it.
+  // The data that has yet to be written, and the space that state.db's files already have for it.
   struct Pending {
     uint64_t accepted = 0;  // bytes of commands that state.db doesn't have yet
-    double copies = 0;      // bytes of rows for each of these bytes
+    double copies = 0;      // bytes of rows written per byte of commands
     FileUse record;
 
     uint64_t bytes_to_come(bool takes_free_pages) const;
@@ -84,7 +83,7 @@ class SpaceReserve {
 
   Pending pending() const;
   Space look_locked();
-  // Returns whether the disk has room for the reserve's file.
+  // Updates space_. Returns whether the disk has enough space for the reserve file.
   bool judge(const Room& room);
   void give_up();
   void keep_back(uint64_t reserve);
@@ -93,15 +92,15 @@ class SpaceReserve {
   const std::string path_;
   FileSystem& files_;
   const Clock clock_;
-  mutable std::mutex pending_mutex_;  // for the next three; never held while the disk is asked
+  mutable std::mutex pending_mutex_;  // guards the next three fields; never held during I/O
   Space shown_;
   Pending pending_;
   std::deque<std::pair<base::Slot, uint64_t>> accepted_;
   mutable std::mutex mutex_;
-  // All under the mutex.
+  // mutex_ guards the remaining fields.
   Space space_;
   std::chrono::steady_clock::time_point looked_at_;
-  uint64_t kept_ = 0;  // bytes of the file
+  uint64_t kept_ = 0;  // the size of the reserve file
   std::function<void()> on_change_;
 };
 

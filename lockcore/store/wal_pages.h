@@ -1,5 +1,5 @@
-// The pages that a WAL has: what a checkpoint copies into the main file, in the order of their
-// numbers, and what hides the main file's own pages until then.
+// An index of the pages in a WAL. A checkpoint copies them into the main file, in order of page
+// number. Until then they supersede the main file's versions.
 #pragma once
 
 #include <cstddef>
@@ -12,29 +12,29 @@
 
 namespace holdfast::store {
 
-// One page, by its checksum.
+// A page's number and checksum.
 struct PageSum {
   uint64_t page = 0;  // from 1; 0: none
   uint64_t sum = 0;
   bool operator==(const PageSum&) const = default;
 };
 
-// As the first `frames` frames leave them. They must stay where they are: the WAL may grow
-// meanwhile, and not start afresh.
+// The pages as of the WAL's first `frames` frames. The WAL may grow while this object is in use,
+// but must not be reset.
 class WalPages {
  public:
   WalPages(std::unique_ptr<File> wal, uint64_t frames);
 
-  // Bytes of the database, all of one page. False: the WAL doesn't have it.
+  // Reads bytes of the database, within one page. Returns false if the WAL doesn't have that page.
   bool read(uint64_t offset, std::span<char> into);
-  // What is copied last.
+  // The page that a checkpoint copies last.
   PageSum last();
 
  private:
   void read_frame(uint64_t frame, uint64_t offset, std::span<char> into);
 
   std::unique_ptr<File> wal_;
-  std::map<uint64_t, uint64_t> frames_;  // of each page, the last one
+  std::map<uint64_t, uint64_t> frames_;  // maps each page to its newest frame
 };
 
 }  // namespace holdfast::store
