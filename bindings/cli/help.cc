@@ -36,7 +36,7 @@ class HelpPage {
     if (!is_root) add_arguments();
     add_verbs();
     add_details();
-    if (is_root) add_arguments();  // a reader looks for a verb first
+    if (is_root) add_arguments();  // readers look for the subcommands first
     if (!is_root) text_ += "\nGlobal flags: lockctl --help\n";
   }
   const std::string& text() const { return text_; }
@@ -99,7 +99,7 @@ class HelpPage {
     }
   }
 
-  // Prose is wrapped anew. Examples are indented, and stay as they are.
+  // Prose is rewrapped. Examples, which are indented, are left as they are.
   void add_details() {
     if (app_.get_footer().empty()) return;
     text_ += "\n";

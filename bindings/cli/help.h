@@ -1,4 +1,4 @@
-// The text of --help: verbs in groups, and everything wrapped at words.
+// Formats --help, with the subcommands in groups and the text word-wrapped.
 #pragma once
 
 #include <string>
@@ -9,7 +9,7 @@ class App;
 
 namespace holdfast::cli {
 
-// Of the verb that was typed, or of lockctl itself.
+// Returns the help for the subcommand that was typed, or for lockctl itself.
 std::string help_text(const CLI::App& root);
 
 }  // namespace holdfast::cli

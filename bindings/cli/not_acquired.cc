@@ -18,7 +18,7 @@ namespace {
 constexpr milliseconds kLongestInquiry{2000};
 constexpr size_t kMaxNamedBlockers = 3;
 
-// The answer to an asynchronous read.
+// The pending result of an asynchronous read.
 template <class Result>
 class Inquiry {
  public:
@@ -27,7 +27,7 @@ class Inquiry {
       promise->set_value(std::move(result));
     };
   }
-  // Nothing: the read failed, or takes longer. Call it once.
+  // Returns nullopt if the read failed or missed the deadline. Call it only once.
   std::optional<Result> answer(std::chrono::steady_clock::time_point deadline) {
     auto future = promise_->get_future();
     return future.wait_until(deadline) == std::future_status::ready ? future.get() : std::nullopt;
@@ -38,7 +38,7 @@ class Inquiry {
   std::shared_ptr<Promise> promise_ = std::make_shared<Promise>();
 };
 
-// An administrator may have set another capacity than the one that was typed.
+// Uses the semaphore's actual capacity, because an administrator may have overridden the typed one.
 bool has_room_for(const LockInfo& semaphore, uint64_t permits) {
   uint64_t taken = 0;
   for (const Holder& holder : semaphore.holders) taken += holder.permits;
@@ -46,14 +46,14 @@ bool has_room_for(const LockInfo& semaphore, uint64_t permits) {
   return semaphore.holders.empty() || (!is_cut && taken + permits <= semaphore.capacity);
 }
 
-// `why` answers for an exclusive request. Ours may go together with some of its blockers.
+// `why` lists the blockers of an exclusive request. This request may be compatible with some.
 bool blocks_request(const Blocker& blocker, const AcquireOptions& options, bool has_room) {
   if (blocker.kind != "holder" && blocker.kind != "waiter") return true;
   if (options.capacity != 0) return blocker.kind == "waiter" || !has_room;
   return !go_together(options.mode.mode(), mode_named(blocker.mode).value_or(Mode::exclusive));
 }
 
-// The blocker's line in `why`, without what it is waiting for itself.
+// The blocker's line in `why`, without what the blocker itself is waiting for.
 std::string line_about(Blocker blocker) {
   blocker.seen = false;
   blocker.blockers.clear();
@@ -63,12 +63,12 @@ std::string line_about(Blocker blocker) {
   return lines_of(alone).front();
 }
 
-// The lines of `why` about the blockers of this request. Nothing: the answer doesn't tell.
+// The lines of `why` about this request's blockers. nullopt: a truncated response showed none.
 std::optional<std::vector<std::string>> blocker_lines(const Why& why, const AcquireOptions& options,
                                                       bool has_room) {
   std::vector<std::string> found;
   for (const Blocker& blocker : why.blockers) {
-    // A waiter may have come after us. It is named only if nothing else explains the refusal.
+    // A waiter may have queued after this request, so name one only if nothing else blocks it.
     if (blocker.kind == "waiter" && !found.empty()) break;
     if (!blocks_request(blocker, options, has_room)) continue;
     found.push_back(line_about(blocker));

@@ -1,4 +1,4 @@
-// Why a lock was not acquired, in one line and in the words of `lockctl why`.
+// Explains in one line why a lock was not acquired, using the wording of `lockctl why`.
 #pragma once
 
 #include <chrono>
@@ -8,9 +8,9 @@
 
 namespace holdfast::cli {
 
-// "not acquired: LOCKS: BLOCKERS". The cell's refusal names no blocker, so this asks the cell, and
-// tells what is in the way now. Without an answer within `timeout`, or at most 2 s, and without
-// the right to read, it names all the wanted locks and no blocker.
+// Returns "not acquired: LOCKS: BLOCKERS". The cell's error names no blocker, so this queries the
+// current ones. If the cell doesn't respond within `timeout` (at most 2 s), or the caller may not
+// read the locks, the text lists all requested locks and no blocker.
 std::string not_acquired_text(Cell& cell, const AcquireOptions& options,
                               std::chrono::milliseconds timeout);
 

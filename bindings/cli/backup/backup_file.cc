@@ -15,7 +15,7 @@
 namespace holdfast::cli {
 namespace {
 
-constexpr int kMaxLinksFollowed = 40;  // as the kernel has it
+constexpr int kMaxLinksFollowed = 40;  // the kernel's limit
 
 bool is_open_as(int fd, const std::string& path) {
   struct stat opened {};
@@ -30,8 +30,8 @@ uint64_t bytes_freed_with(const std::string& path) {
   return is_only_name ? static_cast<uint64_t>(file.st_blocks) * 512 : 0;
 }
 
-// The file that the links lead to; it need not exist. Nothing: the path means a pipe, a device or
-// an open descriptor such as /dev/fd/3, none of which can be replaced.
+// Resolves symbolic links. The resulting file need not exist. Returns nullopt for a pipe, a device
+// or an open descriptor such as /dev/fd/3, none of which can be replaced.
 std::optional<std::string> file_behind(const std::string& given) {
   namespace fs = std::filesystem;
   fs::path path = given;
@@ -69,7 +69,7 @@ void BackupFile::open_stream() {
   }
 }
 
-// Each save locks a draft of its own. It takes over a draft that a killed save has left.
+// Each concurrent save locks its own draft. A draft left behind by a killed save is reused.
 void BackupFile::open_draft(const std::string& stem) {
   for (int n = 1;; ++n) {
     const std::string draft = stem + (n == 1 ? "" : "." + std::to_string(n)) + ".part";
@@ -79,7 +79,7 @@ void BackupFile::open_draft(const std::string& stem) {
       if (errno != EWOULDBLOCK) fail_on_file(draft, "can't lock it");
       continue;
     }
-    // The other save may have finished between the two calls: then this is its backup.
+    // Another save may have renamed this file to its finished backup between open() and flock().
     if (!is_open_as(fd_.get(), draft)) continue;
     draft_ = draft;
     return;
@@ -93,7 +93,7 @@ BackupFile::~BackupFile() {
 void BackupFile::require_room(uint64_t size) const {
   const store::Room room = store::FileSystem::real().room(draft_);
   const uint64_t replaced = bytes_freed_with(path_);
-  // The old file goes last. Until then the disk may be low, but must not be nearly full.
+  // The old backup is deleted last. Until then the disk may be low, but must not be nearly full.
   const uint64_t needed = size + std::max(store::low_mark(room.size, size, true),
                                           replaced + 2 * store::reserve_bytes(room.size));
   const uint64_t there = room.free + bytes_freed_with(draft_) + replaced;
@@ -105,8 +105,8 @@ void BackupFile::require_room(uint64_t size) const {
 }
 
 void BackupFile::write(uint64_t offset, std::string bytes) {
-  // Bytes 18 and 19 of an SQLite database say whether it is read with a WAL beside it. As a
-  // node's own file it is; of a backup that would ask for a directory that can be written into.
+  // Bytes 18 and 19 of an SQLite database select WAL mode, which a node's state.db uses. Turn it
+  // off, or reading the backup would require a writable directory.
   if (offset == 0 && bytes.size() > 19) bytes[18] = bytes[19] = 1;
   for (size_t done = 0; done < bytes.size();) {
     const ssize_t n = pwrite(fd_.get(), bytes.data() + done, bytes.size() - done,
@@ -122,7 +122,7 @@ store::BackupInfo BackupFile::finish(uint64_t size) {
   }
   store::BackupInfo info = store::inspect_backup(draft_);
   if (stream_.get() >= 0) {
-    scratch_.reset();  // before a reader that hangs up ends this process
+    scratch_.reset();  // remove it first, because SIGPIPE may kill this process during the copy
     copy_stream(fd_.get(), std::exchange(draft_, ""), stream_.get(), path_);
     // EINVAL: a pipe or a device, which has nothing to sync.
     if (fsync(stream_.get()) != 0 && errno != EINVAL) fail_on_file(path_, "can't sync it");

@@ -1,5 +1,5 @@
-// Where `snapshot save` writes. The backup goes into a draft, and leaves it only when it is whole
-// and checked: a file is then replaced by the draft, and a pipe or a device gets its bytes.
+// The destination of `snapshot save`. The backup is written to a temporary *draft* file. Once it is
+// complete and verified, the draft is renamed to the target, or copied to a pipe or device.
 #pragma once
 
 #include <cstdint>
@@ -14,16 +14,16 @@ namespace holdfast::cli {
 
 class BackupFile {
  public:
-  // "-" is the standard output. Links are followed.
+  // "-" is the standard output. Symbolic links are followed.
   explicit BackupFile(const std::string& path);
   ~BackupFile();
 
-  // Nothing else may be printed there then.
+  // If this is true, nothing else may be printed to the standard output.
   bool is_standard_output() const { return is_standard_output_; }
-  // Throws if a backup of this size would leave the file's file system low, by a node's rule.
+  // Throws if a backup of this size would leave the file system low on space, as a node defines it.
   void require_room(uint64_t size) const;
   void write(uint64_t offset, std::string bytes);
-  // All of it is there: looks at every page and row, and delivers it. Throws StoreError too.
+  // Call this after the last write. Verifies and delivers the backup. May also throw StoreError.
   store::BackupInfo finish(uint64_t size);
 
  private:
@@ -32,9 +32,9 @@ class BackupFile {
 
   std::string path_;
   bool is_standard_output_ = false;
-  UniqueFd stream_;  // none: `path_` is a file
+  UniqueFd stream_;  // not open if `path_` is a regular file
   std::optional<Scratch> scratch_;
-  std::string draft_;  // empty once it is gone
+  std::string draft_;  // its path; empty once it is renamed or removed
   UniqueFd fd_;
 };
 

@@ -47,7 +47,7 @@ void copy_database(const std::string& dir, const std::string& name, Scratch& scr
 
 std::unique_ptr<store::LogDb> open_log_copy(const std::string& dir, Scratch& scratch) {
   copy_database(dir, "log.db", scratch);
-  // The log insists on its record, and only the log knows which file that is.
+  // LogDb opens only if its state file exists, and only it knows the name. So create placeholders.
   for (const std::string& name : records_in(dir)) {
     store::FileSystem::real().create(scratch.dir() + "/" + name);
   }
@@ -61,7 +61,7 @@ std::unique_ptr<store::LogDb> open_log_copy(const std::string& dir, Scratch& scr
   }
 }
 
-// Brings the copy of the record up to the log's end.
+// Copies state.db, and applies the rest of the log to the copy.
 void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, BackupSource& source) {
   copy_database(dir, log.state_file(), scratch);
   store::StateDb state(scratch.dir(), log.state_file(), log.incarnation());
@@ -95,8 +95,8 @@ std::string said_of(std::string text, const std::string& copy, const std::string
   return text;
 }
 
-// Returns why the log can't be used; empty: `source` has the result. If `record` is given, the log
-// is used only if it belongs to that file.
+// Fills in `source`, or returns why the log can't be used. If `record` is not empty, the log is
+// used only if that is the name of its state file.
 std::string read_directory(const std::string& dir, const std::string& record, Scratch& scratch,
                            BackupSource& source) {
   store::FileSystem& files = store::FileSystem::real();
@@ -108,7 +108,8 @@ std::string read_directory(const std::string& dir, const std::string& record, Sc
     if (!record.empty() && record != log->state_file()) {
       std::string other = "the node's record is " + log->state_file() +
                           " (its current state database), not this file";
-      // Only a node's own files have these names, or a mark. An operator's copy is meant as it is.
+      // A file with one of these names, or with a mark file, is the node's own outdated state. Any
+      // other file is an operator's copy, which is used as it is.
       const bool is_superseded = record == "state.db" || record == "state-0.db" ||
                                  record == "state-1.db" ||
                                  files.exists(dir + "/" + record + "-mark");
@@ -165,7 +166,7 @@ std::string copy_of_stream(const std::string& given, Scratch& scratch) {
   return scratch.add("input", from.get(), given);
 }
 
-// The command that unpacks the file to the standard output. Empty: the file isn't compressed.
+// The command that decompresses the file to the standard output. Empty: the file isn't compressed.
 std::string_view unpacker_of(const std::string& file) {
   struct Format {
     std::string_view magic, command;
@@ -182,7 +183,7 @@ std::string_view unpacker_of(const std::string& file) {
                                                    {"PK\x03\x04", "unzip -p"}});
   std::array<char, 8> start{};
   const UniqueFd fd(open(file.c_str(), O_RDONLY | O_CLOEXEC));
-  if (read(fd.get(), start.data(), start.size()) <= 0) return {};  // the store says what is wrong
+  if (read(fd.get(), start.data(), start.size()) <= 0) return {};  // the store reports the error
   for (const Format& format : kFormats) {
     if (std::string_view(start.data(), start.size()).starts_with(format.magic))
       return format.command;
@@ -190,11 +191,11 @@ std::string_view unpacker_of(const std::string& file) {
   return {};
 }
 
-// The store would call it damaged, and the operator would throw a good backup away.
+// The store would call a compressed file corrupt, and the operator might discard a good backup.
 void refuse_compressed(const std::string& file, const std::string& given) {
   const std::string_view unpacker = unpacker_of(file);
   if (unpacker.empty()) return;
-  // The command may be pasted into a shell. A stream can't be read again by its name.
+  // Name the file only if it is safe to paste into a shell, and is not a stream that was consumed.
   const auto is_plain = [](unsigned char c) {
     return isalnum(c) != 0 ||
            std::string_view("/._-+:").find(static_cast<char>(c)) != std::string_view::npos;

@@ -1,7 +1,7 @@
-// What `snapshot inspect` and `restore` are given: a backup, a stream, or what a stopped node left.
+// The input of `snapshot inspect` and `restore`: a backup, a stream, or a stopped node's files.
 //
-// A node's record lacks about the last second, which is in its log alone (S6). So the log is
-// applied to a copy of the record. The node's own files are only read.
+// A node's state.db lacks about the last second of changes, which are only in its log (S6). So the
+// log is applied to a copy of state.db. The node's own files are never modified.
 #pragma once
 
 #include <string>
@@ -13,7 +13,7 @@
 namespace holdfast::cli {
 
 struct BackupSource {
-  std::string file;  // the whole state, as a backup has it; may be in the scratch directory
+  std::string file;  // the complete state, in backup format; may be in the scratch directory
   store::BackupInfo info;
   std::vector<std::string> notes;  // for the operator: what was used, and what was not
 };

@@ -25,7 +25,7 @@ std::string check_restore_target(const std::string& dir) {
   store::FileSystem& files = store::FileSystem::real();
   if (files.is_held(dir)) refuse("a node is running in it");
   for (const std::string& name : files.list(dir)) {
-    // A start that was refused leaves `lock`.
+    // A daemon that refused to start leaves the file `lock` behind.
     if (name != "lost+found" && name != "lock") refuse("has " + name + " in it");
   }
   return dir;
@@ -47,7 +47,7 @@ void restore_into(const std::string& backup, const std::string& dir, base::NodeI
     files.rename(made + "/" + name, dir + "/" + name);
     store::give_to_directory_owner(dir + "/" + name);
   };
-  // log.db comes last: a node refuses a directory that has a record and no log.
+  // Move log.db last: a node won't start in a directory that has a state file but no log.
   for (const std::string& name : files.list(made)) {
     if (name != "log.db" && name != "lock") move(name);
   }

@@ -1,5 +1,4 @@
-// Where `snapshot restore` writes: a directory that doesn't exist yet, or an empty one, as a
-// mounted volume is.
+// The destination of `snapshot restore`: a new directory, or an empty one such as a mounted volume.
 #pragma once
 
 #include <string>
@@ -8,8 +7,8 @@
 
 namespace holdfast::cli {
 
-// Throws Failure unless a restore may write there. Returns the nearest directory that exists on the
-// way to it: it is on the same disk, and so the place for copies.
+// Throws Failure unless a restore may write to `dir`. Returns `dir` or its nearest existing
+// ancestor, which is on the same disk and therefore suitable for temporary copies.
 std::string check_restore_target(const std::string& dir);
 
 // As store::restore_backup(), but `dir` may be an empty directory.

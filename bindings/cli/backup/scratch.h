@@ -1,4 +1,4 @@
-// A private directory for the copies that saving and restoring need, and plain work with files.
+// A private temporary directory for saving and restoring backups, and helpers for file I/O.
 #pragma once
 
 #include <string>
@@ -6,23 +6,23 @@
 
 namespace holdfast::cli {
 
-// Throws the Failure for errno: "PATH: WHAT: reason".
+// Throws a Failure for errno, with the message "PATH: WHAT: reason".
 [[noreturn]] void fail_on_file(const std::string& path, const char* what);
 
-// Copies all that `from` gives into `to`. The names are for errors.
+// Copies `from` to `to` until end of file. The names are used in error messages.
 void copy_stream(int from, const std::string& from_name, int to, const std::string& to_name);
 
-// It is made when it is first used, and removed with all that is in it.
+// A temporary directory that is created on first use, and removed with its contents on destruction.
 class Scratch {
  public:
-  // Within `parent`; if that is empty, where temporary files go.
+  // If `parent` is empty, the system's temporary directory is used.
   explicit Scratch(std::string parent = "") : parent_(std::move(parent)) {}
   ~Scratch();
   Scratch(const Scratch&) = delete;
   Scratch& operator=(const Scratch&) = delete;
 
   const std::string& dir();
-  // Makes the file `name` in it of what `from` gives, and returns its path.
+  // Copies `from` into the file `name` in this directory, and returns the file's path.
   std::string add(const std::string& name, int from, const std::string& from_name);
 
  private:

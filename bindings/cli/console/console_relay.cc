@@ -31,7 +31,7 @@ constexpr auto kOthersPatience = 3 * kj::SECONDS;
 constexpr size_t kMaxStatusBytes = size_t{1} << 20;
 constexpr auto kAnswerPatience = 90 * kj::SECONDS;
 
-// Other users of this machine, and web pages, reach loopback too. They can't guess this.
+// A random URL prefix. It keeps out other local users and web pages, which can reach loopback too.
 std::string secret_path() {
   std::array<uint8_t, 16> bytes{};
   KJ_SYSCALL(getrandom(bytes.data(), bytes.size(), 0));
@@ -55,7 +55,7 @@ kj::Promise<void> answer_error(rpc::BufferedStream& browser, std::string_view st
   return kj::READY_NOW;
 }
 
-// Inside a JSON string the quotes would be escaped, so no name or message can look like this.
+// No name or message can match this pattern, because quotes inside a JSON string are escaped.
 bool knows_no_leader(std::string_view status) {
   return status.find(R"("leader":0,)") != std::string_view::npos;
 }
@@ -71,7 +71,7 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
     const auto endpoints = rpc::later_fields<rpc::Endpoints>(location);
     for (const std::string& endpoint : endpoints.addresses) {
       std::string why;
-      nodes_.push_back(rpc::parse_address(endpoint, why).value());  // connecting has checked them
+      nodes_.push_back(rpc::parse_address(endpoint, why).value());  // validated when connecting
     }
     const auto is_tcp = [](const auto& node) { return node.kind == rpc::Address::Kind::kTcp; };
     if (location.tls.cacert.empty() || std::ranges::none_of(nodes_, is_tcp)) return;
@@ -96,7 +96,7 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
  private:
   using Stream = kj::Own<rpc::BufferedStream>;
 
-  // The node gets the address alone. No header of the browser's reaches it.
+  // Only the URL's path and query are forwarded to the node, and none of the browser's headers.
   kj::Promise<void> serve(rpc::BufferedStream& browser, std::string_view line) {
     const std::string beginning = "GET " + path_ + "/";
     const auto is_plain = [](char letter) { return letter >= ' ' && letter <= '~'; };
@@ -134,8 +134,8 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
             });
   }
 
-  // A node without a leader may be cut off from a majority that serves. The page reads the status
-  // at each look, so its other reads follow to the node that is chosen here.
+  // Prefers a node that knows a leader, because one that doesn't may be cut off from the majority.
+  // The page reads the status on each refresh, so its other requests go to the node selected here.
   kj::Promise<void> pass_status(rpc::BufferedStream& browser, const std::string& request,
                                 Stream node) {
     return port_.timer()
@@ -150,7 +150,7 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
         });
   }
 
-  // Asks the other endpoints at once. `otherwise` is the answer if none of them knows a leader.
+  // Queries all other endpoints in parallel. Returns `otherwise` if none of them knows a leader.
   kj::Promise<std::string> find_status_with_leader(const std::string& request,
                                                    std::string otherwise) {
     auto found = kj::newPromiseAndFulfiller<std::string>();
@@ -177,13 +177,13 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
     return found.promise.attach(over.attach(kj::mv(found.fulfiller)).eagerlyEvaluate(nullptr));
   }
 
-  // A stream that is destroyed drops what the kernel hasn't taken. So the browser hangs up first.
+  // Waits for the browser to close first, because destroying a stream drops its unsent data.
   static kj::Promise<void> until_sent(rpc::BufferedStream& browser) {
     browser.shutdownWrite();
     return browser.when_input(browser.input().size() + 1);
   }
 
-  // Ends when the node begins to answer.
+  // Sends the request, and resolves when the node's response begins to arrive.
   kj::Promise<Stream> ask(const rpc::Address& address, const std::string& request) {
     return rpc::dial(port_, address).then([this, &address, request](Stream&& node) {
       auto answered = secure(*node, address).then([&stream = *node, request] {
@@ -204,7 +204,7 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
     });
   }
 
-  void taskFailed(kj::Exception&&) override {}  // the browser or the node has hung up
+  void taskFailed(kj::Exception&&) override {}  // the browser or the node closed the connection
 
   rpc::UvEventPort& port_;
   const std::string path_ = secret_path();

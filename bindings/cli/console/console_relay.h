@@ -1,4 +1,4 @@
-// Serves a node's console on loopback: it passes a browser's GETs on, with this user's certificate.
+// Serves a node's web console on loopback, by proxying GET requests with this user's certificate.
 #pragma once
 
 #include <functional>
@@ -8,7 +8,7 @@
 
 namespace holdfast::cli {
 
-// Gives `on_listening` the page's address, and then serves until the process is ended.
+// Passes the page's URL to `on_listening`, and then serves until the process is terminated.
 [[noreturn]] void relay_console(const Location& location,
                                 const std::function<void(const std::string&)>& on_listening);
 

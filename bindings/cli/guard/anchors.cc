@@ -19,10 +19,11 @@ void Anchors::add(pid_t group) {
   const pid_t pid = _Fork();
   if (pid < 0) return;
   if (pid == 0) {
-    // It has the guard's name and blocked signals. Its copy of the socket would hide that death.
+    // The anchor inherits the guard's name and signal mask. It must close the guard's socket, or
+    // lockctl wouldn't notice the guard's death.
     close_range(0, UINT_MAX, 0);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    // Last, because it stops with that group.
+    // Join the group last, because the anchor may be stopped along with it.
     const bool has_joined = setpgid(0, group) == 0;
     while (has_joined && getppid() == guard) pause();
     _exit(0);

@@ -1,10 +1,10 @@
 // Anchors: idle children of the guard, one in each process group of a paused tree.
 //
-// When a process group with stopped members loses its last parent in the session, the kernel sends
-// it SIGHUP and SIGCONT. lockctl is that parent, so its death would let the job run without its
-// lock. An anchor's parent is the guard, which stays.
+// When a process group with stopped members is orphaned, the kernel sends it SIGHUP and SIGCONT.
+// lockctl's death would orphan the job's groups, and so let the job run without its lock. An anchor
+// prevents this, because its parent, the guard, is in the same session and survives.
 //
-// Only the guard process uses this, so it is async-signal-safe.
+// This class runs only in the guard process, so it must be async-signal-safe.
 #pragma once
 
 #include <sys/types.h>
@@ -21,7 +21,7 @@ class Anchors {
   Anchors(const Anchors&) = delete;
   Anchors& operator=(const Anchors&) = delete;
 
-  // Does nothing if the group has its anchor, or is of another session.
+  // Does nothing if the group already has an anchor, or belongs to another session.
   void add(pid_t group);
   // Forgets the anchors that were killed with their groups.
   void reap();
@@ -31,7 +31,7 @@ class Anchors {
   static constexpr size_t kMaxGroups = 64;
   struct Anchor {
     pid_t group = 0;
-    pid_t pid = 0;  // 0: it has ended
+    pid_t pid = 0;  // 0: it has exited
   };
   std::array<Anchor, kMaxGroups> anchors_{};
   size_t count_ = 0;

@@ -16,13 +16,13 @@
 namespace holdfast::cli {
 namespace {
 
-// A helper that is frozen, or held by a debugger, can't be reaped. lockctl goes on after this.
+// How long lockctl waits to reap a helper. One that is frozen or being debugged can't be reaped.
 constexpr int kReapPatienceMs = 2000;
 
 void close_all_but(int kept) {
   const auto number = static_cast<unsigned>(kept);
   if (close_range(0, number - 1, 0) == 0 && close_range(number + 1, UINT_MAX, 0) == 0) return;
-  // An old kernel, or a container that forbids the call. lockctl's own descriptors are low ones.
+  // Fallback for an old kernel or a container that forbids the call. lockctl's descriptors are low.
   for (int fd = 0; fd < 1024; ++fd) {
     if (fd != kept) close(fd);
   }
@@ -50,15 +50,15 @@ HelperProcess::HelperProcess(const Inherited& inherited, std::string_view name, 
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, nullptr);
     if ((group == kOwnSession ? setsid() : setpgid(0, group)) < 0) _exit(1);
-    // The reader of our stdout must see its end when CMD has ended.
+    // Close inherited descriptors, so that a reader of our stdout sees EOF when CMD exits.
     close_all_but(theirs.get());
     rename_process(inherited, name);
     send_byte(theirs.get());
     duty(theirs.get());
     _exit(0);
   }
-  theirs.reset();  // or its death would not be seen
-  // Until it has left our process group, a `kill -9` of that group would hit it too.
+  theirs.reset();  // otherwise the child's exit wouldn't close the socket
+  // Wait until the child has left our process group, where a `kill -9` of the group would hit it.
   char byte = 0;
   ssize_t got = 0;
   do {
@@ -74,10 +74,10 @@ HelperProcess::~HelperProcess() {
 }
 
 void HelperProcess::end() const {
-  // If it was reaped already, its pid may be a stranger's.
+  // If the child was already reaped, its pid may have been reused.
   if (waitpid(pid_, nullptr, WNOHANG) != 0) return;
   kill(pid_, SIGKILL);
-  // Its socket closes a moment before it can be reaped.
+  // The child's socket closes just before it can be reaped.
   pollfd closed{socket_.get(), 0, 0};
   poll(&closed, 1, kReapPatienceMs);
   for (int ms = 0; ms < kReapPatienceMs && waitpid(pid_, nullptr, WNOHANG) == 0; ++ms) {

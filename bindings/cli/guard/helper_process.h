@@ -1,4 +1,4 @@
-// A small process that lockctl forks for one duty, and a socket between the two.
+// A small process that lockctl forks for one task, and a socket that connects the two.
 #pragma once
 
 #include <sys/types.h>
@@ -14,25 +14,25 @@ namespace holdfast::cli {
 inline constexpr std::string_view kGuardName = "holdfast-guard";
 inline constexpr std::string_view kWatchGuardName = "holdfast-watch";
 
-// In place of a process group: a new session, or a new group in lockctl's session.
+// Special values for `group`: start a new session, or a new process group in lockctl's session.
 inline constexpr pid_t kOwnSession = -1;
 inline constexpr pid_t kOwnGroup = 0;
 
 class HelperProcess {
  public:
-  // Runs `duty` in a child that has this name, every signal blocked, and no descriptor but the
-  // socket. The child is in the process group `group` by the time this returns. lockctl may have
-  // threads, so `duty` calls only what is async-signal-safe. Failure: no process to be had.
+  // Runs `duty` in a child that has this name, every signal blocked, and no descriptor except the
+  // socket. The child is in the process group `group` when this returns. lockctl may have threads,
+  // so `duty` must be async-signal-safe. Throws Failure if the process can't be started.
   HelperProcess(const Inherited& inherited, std::string_view name, pid_t group,
                 const std::function<void(int socket)>& duty);
-  // Kills and reaps it: in a container without an init process nobody else would reap it.
+  // Kills and reaps the child. In a container without an init process, nothing else would reap it.
   ~HelperProcess();
   HelperProcess(const HelperProcess&) = delete;
   HelperProcess& operator=(const HelperProcess&) = delete;
 
   pid_t pid() const { return pid_; }
   int fd() const { return socket_.get(); }
-  // Makes its socket readable. Never blocks.
+  // Makes the child's socket readable. Never blocks.
   void wake() const;
 
  private:
@@ -42,13 +42,13 @@ class HelperProcess {
   pid_t pid_ = -1;
 };
 
-// Makes the other end of such a socket readable. Never blocks.
+// Makes the other end of a helper's socket readable. Never blocks.
 void send_byte(int socket);
-// Reads all that has come on such a socket. True: the process at the other end is gone.
+// Drains a helper's socket. Returns true if the process at the other end has exited.
 bool other_end_is_gone(int socket);
 
-// Gives a forked lockctl its own name, so that `killall lockctl` and `pkill -f lockctl` leave it to
-// its duty, and `ps` shows what it is. `name` is a string literal of at most 15 bytes.
+// Renames a forked lockctl, so that `killall lockctl` and `pkill -f lockctl` don't match it, and
+// `ps` shows what it is. `name` must be a string literal of at most 15 bytes.
 void rename_process(const Inherited& inherited, std::string_view name);
 
 }  // namespace holdfast::cli

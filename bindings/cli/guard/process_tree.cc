@@ -15,7 +15,7 @@
 namespace holdfast::cli {
 namespace {
 
-// Room for so many is set aside before the guard is forked. Pages that stay unused cost nothing.
+// Capacity is reserved before the guard is forked, as it can't allocate. Unused pages cost nothing.
 constexpr size_t kMaxProcesses = 65'536;
 
 // `helper & exec lockctl run ...` leaves lockctl with children that are not CMD's.
@@ -24,7 +24,7 @@ bool has_children() {
   return waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
-// `list` is as /proc has it: a space behind each pid.
+// Whether `list` has no pids except `one` and `other`. As in /proc, a space follows each pid.
 bool lists_only(std::string_view list, pid_t one, pid_t other) {
   while (!list.empty()) {
     pid_t pid = 0;
@@ -40,7 +40,7 @@ bool lists_only(std::string_view list, pid_t one, pid_t other) {
 ProcessTree::ProcessTree() : session_(getsid(0)), steps_(kMaxProcesses) {
   std::random_device random;
   mark_ = "HOLDFAST_RUN_" + std::to_string(uint64_t{random()} << 32U | random()) + "=1";
-  // The first process of a container adopts everybody's orphans.
+  // A container's PID 1 adopts all orphans, not only CMD's.
   if (getpid() != 1 && !has_children()) adopter_ = getpid();
   processes_.reserve(kMaxProcesses);
   earlier_.reserve(kMaxProcesses);
@@ -78,7 +78,7 @@ void ProcessTree::look() {
   if (started_ == 0) return;
   earlier_.swap(processes_);
   processes_.clear();
-  const bool group_exists = group_.alive();  // else its number may be a stranger's
+  const bool group_exists = group_.alive();  // otherwise its id may have been reused
   PidList pids;
   for (auto pid = pids.next(); pid && processes_.size() < kMaxProcesses; pid = pids.next()) {
     const auto info = read_process(*pid);
@@ -101,8 +101,8 @@ void ProcessTree::look() {
   add_relatives();
 }
 
-// Apart from look(), and only where nothing else helps: reading the environment of a process that
-// hangs on a dead disk can block.
+// Finds members by their environment. This is a last resort, separate from look(), because reading
+// the environment of a process that hangs on a dead disk can block.
 void ProcessTree::look_for_marks() {
   if (adopter_ != 0) return;
   for (Process& process : processes_) {
@@ -131,7 +131,7 @@ void ProcessTree::add_relatives() {
   }
 }
 
-// The marks outlast a nested run that is killed: its guard then ends its command.
+// The flags persist after a nested run is killed, because its guard then terminates its command.
 void ProcessTree::find_nested_runs() {
   for (bool grew = true; std::exchange(grew, false);) {
     for (Process& process : processes_) {
@@ -139,7 +139,7 @@ void ProcessTree::find_nested_runs() {
       if (parent == nullptr || parent->role != Role::member) continue;
       const bool is_guard = process.role == Role::guard;
       process.is_nested_guard |= is_guard;
-      // A watch has a guard too, but no lease by which it would continue its handler.
+      // `lockctl watch` has a guard too, but no lease, so it doesn't count as a nested run.
       if (process.info.name() == kGuardName) grew |= !std::exchange(parent->is_nested_run, true);
       if (parent->is_below_run || (parent->is_nested_run && !is_guard)) {
         grew |= !std::exchange(process.is_below_run, true);
@@ -155,7 +155,7 @@ void ProcessTree::note_adopted() {
   if (!children) return;
   const size_t hash = std::hash<std::string_view>{}(*children);
   if (std::exchange(children_hash_, hash) == hash) return;
-  // Most jobs leave no orphan, and a look reads a file for each process of the machine.
+  // Avoid needless scans: most jobs leave no orphans, and a scan reads a file for every process.
   if (!lists_only(*children, getpid(), group_.id())) look();
 }
 
@@ -187,7 +187,7 @@ void ProcessTree::forget_steps() {
 ProcessTree::Census ProcessTree::count(Reach reach) {
   if (reach == Reach::none) return {};
   const Census census = count_once(reach);
-  // A look takes time. It misses a member that forks and ends meanwhile, and its child too.
+  // Verify an empty result: a scan can miss both a member that forks and exits, and its child.
   return census.running + census.untouchable > 0 ? census : count_once(reach);
 }
 
@@ -237,8 +237,8 @@ void ProcessTree::signal_outside_group(int number, Reach reach) {
 
 void ProcessTree::terminate(Reach reach) {
   if (reach == Reach::none) return;
-  // Before any signal: a parent that dies no longer leads to its children. And the processes that
-  // a handler of TERM starts to clean up must not get the TERM.
+  // Scan before signalling: a dead parent no longer leads to its children, and the cleanup
+  // processes that a SIGTERM handler starts must not get the SIGTERM.
   if (reach != Reach::group) record_steps();
   find_nested_runs();
   group_.terminate();
@@ -251,7 +251,7 @@ void ProcessTree::terminate(Reach reach) {
 
 void ProcessTree::kill(Reach reach) {
   if (reach == Reach::none) return;
-  // The known members first: the deadline is near, and a look takes time.
+  // Kill the known members first, because the deadline is near and a scan takes time.
   group_.signal(SIGKILL);
   if (reach == Reach::group) return;
   for (Process& process : processes_) process.signalled = false;

@@ -1,23 +1,23 @@
-// CMD and all that it has started: who they are, and signals to them.
+// Finds CMD and all the processes that it has started (the tree's *members*), and signals them.
 //
-// CMD's process group is not enough: `timeout`, `script`, `set -m` and daemons make groups of their
-// own. So the tree is read from /proc. A process that is no older than CMD is a member if
+// CMD's process group is not enough: `timeout`, `script`, `set -m` and daemons create their own
+// groups. So the tree is found by scanning /proc. A process no older than CMD is a member if
 //  - it is CMD, or in CMD's process group;
-//  - lockctl has adopted it: lockctl is a subreaper, so CMD's orphans become its children;
-//  - its environment has the mark of this run; that finds the orphans when lockctl is gone;
+//  - lockctl has adopted it (lockctl is a subreaper, so CMD's orphans become its children);
+//  - its environment has this run's mark, which identifies orphans after lockctl has died;
 //  - its parent, or the leader of its group or session, is a member; or
-//  - it was a member at an earlier look.
-// A guard process is never a member: the guard of a nested run has its own lock to give back.
+//  - it was a member in an earlier scan.
+// A guard process is never a member, because the guard of a nested run must release its own lock.
 //
-// A nested run, which is a member with a run's guard, decides by its own lease whether its command
-// may run. So the processes below it are stopped and killed with the others, but never continued.
+// A *nested run* is a member that has its own guard. Its own lease decides whether its command may
+// run, so its descendants are stopped and killed with the other members, but never continued.
 //
-// A step is a member that was still a descendant of CMD, by its parent links, when lockctl began to
-// stop the job. CMD may have been waiting for it. Afterwards a step under `sudo su app -c` looks
-// like a daemon: both are orphans in a session of their own.
+// A *step* is a member that was still a descendant of CMD, by its parent links, when lockctl began
+// to stop the job. CMD may have been waiting for it. Steps are recorded at that time, because one
+// under `sudo su app -c` later looks like a daemon: both are orphans in their own session.
 //
-// Without a usable /proc the tree is CMD's process group. Only the constructor, running() and
-// resume() allocate; the rest is async-signal-safe, since the guard process uses it too.
+// Without a usable /proc, the tree is CMD's process group. Only the constructor, mark(), running()
+// and resume() allocate. The rest is async-signal-safe, because the guard process uses it too.
 #pragma once
 
 #include <sys/types.h>
@@ -32,16 +32,16 @@
 
 namespace holdfast::cli {
 
-// The part of the tree that must be gone before the lock passes on: CMD's process group, CMD's
-// session, or all of it.
+// The part of the tree that must have exited before the lock is released: CMD's process group,
+// CMD's session, or the whole tree.
 enum class Reach { none, group, session, all };
 
 class ProcessTree {
  public:
-  // Make it before this process forks: it looks whether there are children already.
+  // Construct it before forking, because it checks whether this process already has children.
   ProcessTree();
 
-  // The variable for CMD's environment. Each run has a name of its own, so nested runs add up.
+  // The variable to add to CMD's environment. Its name is unique, so nested runs keep all marks.
   std::pair<std::string, std::string> mark() const;
 
   // `leader` is CMD, not yet reaped; `started` is its ProcessInfo::started, or 0 if unknown.
@@ -49,9 +49,9 @@ class ProcessTree {
   ProcessGroup& group() { return group_; }
   bool is_within(Reach reach, const ProcessInfo& member) const;
 
-  // lockctl is gone, or it has other children too, whose orphans it adopts as well.
+  // Stops counting lockctl's children as members, because it has died or also has other children.
   void forget_adopter() { adopter_ = 0; }
-  // Remembers the adopted members, for the time when lockctl is gone. Cheap if none has come.
+  // Records the adopted members, so they stay known if lockctl dies. Cheap if none is new.
   void note_adopted();
 
   // Records the steps. Call it before passing on a signal that may kill their parents; terminate()
@@ -62,29 +62,29 @@ class ProcessTree {
 
   struct Census {
     size_t running = 0;
-    size_t untouchable = 0;  // running too, but another user's: signals don't help
+    size_t untouchable = 0;  // running, but owned by another user, so they can't be signalled
     size_t zombies = 0;
     bool has_invisible = false;  // the group exists, but /proc shows none of it
 
     bool is_empty() const { return running + untouchable == 0 && !has_invisible; }
   };
   Census count(Reach reach);
-  // The members that run now.
+  // The members that are running now.
   std::vector<ProcessInfo> running(Reach reach = Reach::all);
 
-  // TERM, and CONT for those that are stopped and would not notice.
+  // Sends SIGTERM, followed by SIGCONT so that stopped members can handle it.
   void terminate(Reach reach);
-  // Call it until count() finds nobody: a member may fork before the signal arrives.
+  // Sends SIGKILL. Repeat it until count() is empty: a member may fork before the signal arrives.
   void kill(Reach reach);
 
   // -- pausing (process_tree_pause.cc) ------------------------------------------------------------
-  // Stops every member, well before `deadline`. False: one of them is another user's, and goes on.
+  // Stops every member, well before `deadline`. Returns false if one belongs to another user.
   bool pause(int64_t deadline);
-  // After pause(), and without a look at all processes: no member runs.
+  // After pause(): whether every member is still stopped. It doesn't scan all of /proc.
   bool stands_still() const;
-  // Returns the members that it has continued, children first.
+  // Continues the paused members, and returns them, children first.
   std::vector<ProcessInfo> resume();
-  // As kill(Reach::all), and no stopped member runs again before its end.
+  // Like kill(Reach::all), but ensures that no stopped member runs again before it dies.
   void kill_paused();
   // After pause(): calls `visit` with the group of each member that is a child of `parent`.
   template <class Visit>
@@ -100,11 +100,11 @@ class ProcessTree {
   struct Process {
     ProcessInfo info;
     Role role = Role::stranger;
-    bool signalled = false;  // since the last look
+    bool signalled = false;  // since the last scan
     bool is_recorded_step = false;
     bool is_nested_run = false;
     bool is_nested_guard = false;
-    bool is_below_run = false;  // a nested run has started it, or the run that it guards
+    bool is_below_run = false;  // it descends from a nested run, and isn't that run's own guard
   };
 
   static Process* find(std::vector<Process>& list, pid_t pid);
@@ -122,14 +122,14 @@ class ProcessTree {
   std::string mark_;   // "NAME=value"
   pid_t adopter_ = 0;  // the process whose children are all members; 0: there is none
   ProcessGroup group_;
-  pid_t session_ = 0;         // CMD's; the guard may have another one
-  uint64_t started_ = 0;      // CMD's; 0: /proc is of no use
+  pid_t session_ = 0;         // CMD's session; the guard may be in another one
+  uint64_t started_ = 0;      // CMD's start time; 0: /proc is unusable
   size_t children_hash_ = 0;  // of the adopter's children at the last note_adopted()
-  // The processes that are no older than CMD, by pid: at the last look, and at the one before.
+  // The processes that are no older than CMD, sorted by pid, from the last scan and the one before.
   std::vector<Process> processes_;
   std::vector<Process> earlier_;
   std::vector<const Process*> by_age_;  // the oldest first, after look_closely()
-  bool stood_still_ = false;            // at the last look of pause()
+  bool stood_still_ = false;            // the last scan of pause() found all stopped
   SharedProcessSet steps_;
 };
 

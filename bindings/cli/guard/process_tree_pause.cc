@@ -1,8 +1,8 @@
-// ProcessTree: stopping the members, and continuing or killing them afterwards.
+// ProcessTree: pausing the members, and continuing or killing them afterwards.
 //
-// The order matters each time. A parent must not see that its child stops: a shell with job control
-// would go on to its next command. And a parent must not die before its child: the kernel continues
-// a process group that loses its last parent in the session.
+// The order of the signals matters. A parent must not see its child stop, or a shell with job
+// control would go on to its next command. And a parent must not die before its child, because the
+// kernel continues a stopped process group that becomes orphaned.
 #include <poll.h>
 #include <signal.h>
 
@@ -15,7 +15,7 @@ namespace holdfast::cli {
 namespace {
 
 constexpr int kMaxPauseLooks = 8;
-// For all parents together. On a busy machine, a parent waits long for the CPU on which to stop.
+// Bounds on the total wait for parents to stop. On a busy machine, they may wait long for a CPU.
 constexpr int64_t kLeastParentPatienceNs = 20'000'000;
 constexpr int64_t kMostParentPatienceNs = 500'000'000;
 
@@ -45,12 +45,12 @@ void ProcessTree::look_closely() {
   });
 }
 
-// The guards of nested runs stop too. They would continue their commands, for a last TERM.
+// Nested runs' guards are stopped too, or they would continue their commands to deliver SIGTERM.
 bool ProcessTree::pause(int64_t deadline) {
   group_.signal(SIGSTOP);
   bool stops_all = true;
   std::optional<int64_t> patient_until;
-  // A member may fork just before its signal, so the looks go on until one finds no new process.
+  // A member may fork just before it is signalled, so scan again until no new process turns up.
   bool has_news = true;
   for (int looks = 0; has_news && looks < kMaxPauseLooks; ++looks) {
     look_closely();
@@ -88,7 +88,7 @@ std::vector<ProcessInfo> ProcessTree::resume() {
     if (process->is_below_run) continue;
     if (!process->is_nested_guard) resumed.push_back(process->info);
     if (process->is_nested_run) {
-      sigqueue(process->info.pid, SIGCONT, {});  // tells it that its tree is left to it
+      sigqueue(process->info.pid, SIGCONT, {});  // tells the nested run to resume its own tree
     } else {
       send_signal(process->info, SIGCONT);
     }
@@ -111,7 +111,7 @@ void ProcessTree::kill_paused() {
   wake_nested_guards();
 }
 
-// Each has a lease to close.
+// Continues the guards of nested runs, each of which has a lease to close.
 void ProcessTree::wake_nested_guards() {
   for (const Process& process : processes_) {
     if (process.is_nested_guard) send_signal(process.info, SIGCONT);

@@ -18,7 +18,7 @@ namespace {
 
 constexpr uint16_t kNodePort = 7420, kMetricsPort = 7430;
 constexpr size_t kLongestLabel = 63, kLongestNodeName = 64;
-// DNS allows 253 bytes, but the host is also a part of its files' names.
+// DNS allows 253 bytes, but the host name is also used in file names.
 constexpr size_t kLongestFounder = 230;
 
 bool is_ip_address(const std::string& host) {
@@ -38,7 +38,7 @@ bool is_dns_name(std::string_view host) {
     if (!is_dns_label(host.substr(0, dot))) return false;
     host.remove_prefix(dot + 1);
   }
-  // 10.0.0.256 is a mistyped address.
+  // Reject an all-digit last label: 10.0.0.256 is a mistyped address, not a name.
   return is_dns_label(host) && host.find_first_not_of("0123456789") != host.npos;
 }
 
@@ -61,7 +61,7 @@ rpc::Address parse_founder(const std::string& typed) {
   }
   if (host.ends_with('.'))
     throw refusal("ends with a dot, which is not allowed in a certificate's host name");
-  // A resolver takes 0x7f.0x1 for an address, and a certificate takes it for a name.
+  // Reject forms like 0x7f.0x1, which a resolver reads as an address but a certificate as a name.
   if (!is_ip_address(host) && (!is_dns_name(host) || rpc::numeric(*address))) {
     throw refusal("is neither a DNS name nor an IP address");
   }
@@ -72,7 +72,7 @@ rpc::Address parse_founder(const std::string& typed) {
   return *address;
 }
 
-// The same text for all spellings of a host.
+// Normalizes a host, so that different spellings of it compare equal.
 std::string canonical_host(std::string host) {
   for (char& c : host) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   const auto number = rpc::numeric({.host = host == "localhost" ? "127.0.0.1" : host});
@@ -92,12 +92,12 @@ std::string tls_settings(const std::string& stem) {
 }
 
 std::string listen_settings(const rpc::Address& own) {
-  // On its own machine a name may mean another address, such as Debian's 127.0.1.1.
+  // On its own machine, a host name may resolve to a loopback address, such as Debian's 127.0.1.1.
   rpc::Address listens = own;
   if (!is_ip_address(own.host) && !is_on_loopback(own)) listens.host = "::";
   rpc::Address metrics = listens;
   metrics.port = own.port == kMetricsPort ? kMetricsPort + 1 : kMetricsPort;
-  // With net.ipv6.bindv6only, [::] takes no IPv4.
+  // With net.ipv6.bindv6only, [::] doesn't accept IPv4 connections.
   const std::string v4 = listens.host == "::" ? fmt::format("\"0.0.0.0:{}\", ", own.port) : "";
   return fmt::format(
       "listen = [{}\"{}\"]\n"

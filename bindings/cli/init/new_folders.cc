@@ -22,7 +22,7 @@ NewFolders::~NewFolders() {
   if (!is_kept_) {
     std::error_code ignored;
     for (const auto& folder : folders_) std::filesystem::remove_all(folder, ignored);
-    // Only while they are empty: another program may have put something there.
+    // Remove parents only if they are empty, because another program may have put files there.
     for (const auto& parent : parents_) rmdir(parent.c_str());
   }
   umask(umask_before_);

@@ -1,4 +1,4 @@
-// Folders that are made together or not at all, and that replace nothing.
+// Creates a set of directories, either all or none, without replacing anything that exists.
 #pragma once
 
 #include <signal.h>
@@ -10,15 +10,15 @@
 
 namespace holdfast::cli {
 
-// While it lives, signals wait and the umask doesn't apply. Errors are Failures.
+// While this object exists, signals are blocked and the umask is 0. Errors throw Failure.
 class NewFolders {
  public:
   NewFolders();
-  ~NewFolders();  // removes all that it made, unless keep() was called
+  ~NewFolders();  // removes everything that it created, unless keep() was called
   NewFolders(const NewFolders&) = delete;
   NewFolders& operator=(const NewFolders&) = delete;
 
-  // The folder must not exist. Its missing parents are made too.
+  // The directory must not exist. Missing parents are created too.
   void add(const std::filesystem::path& folder, mode_t mode);
   void keep() { is_kept_ = true; }
 

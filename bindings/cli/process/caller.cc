@@ -34,24 +34,25 @@ bool runs(const ProcessInfo& process) {
 Caller Caller::of_this_process() {
   Caller caller;
   const pid_t parent = getppid();
-  // A parent of 0 is outside of our container.
+  // A parent pid of 0 means that the parent is outside this container.
   if (parent == 0 || getsid(0) == getpid()) return caller;
   if (getsid(parent) != getsid(0)) {
-    // Our parent ended before we could look, and init has adopted us. It was the script, or the
-    // subshell of `(lockctl ... &)`. A shell that leads our process group may be the script still.
+    // The parent has already exited, and init has adopted lockctl. The parent was the script, or
+    // the subshell of `(lockctl ... &)`. If a shell leads our process group, it may be the script.
     const pid_t leader = getpgrp() == getpid() ? getsid(0) : getpgrp();
     caller.ended_ = !is_shell(leader);
     caller.add(leader);
     return caller;
   }
   caller.add(parent);
-  // A subshell may end long before its script does: `renewer=$(start_renewing)`.
+  // Track a subshell's parents too, as it may exit long before its script:
+  // `renewer=$(start_renewing)`.
   while (caller.processes_.back().forked) {
     const ProcessInfo subshell = caller.processes_.back();
     if (subshell.parent == 0 || getpgid(subshell.parent) != subshell.group) break;
     caller.add(subshell.parent);
   }
-  return getppid() == parent ? caller : of_this_process();  // it may have ended meanwhile
+  return getppid() == parent ? caller : of_this_process();  // retry if the parent just exited
 }
 
 Caller Caller::with_pid(pid_t pid) {

@@ -1,5 +1,5 @@
-// The script on whose behalf `lease renew --every` runs. The renewal must end with that script, or
-// the locks of a dead script stay held for ever.
+// The script on whose behalf `lease renew --every` runs. Renewal must stop when that script exits,
+// or a dead script's locks would be held forever.
 #pragma once
 
 #include <sys/types.h>
@@ -12,7 +12,7 @@ namespace holdfast::cli {
 
 class Caller {
  public:
-  // The process that started lockctl. After `setsid lockctl ...` there is none, which never ends.
+  // The process that started lockctl. After `setsid lockctl ...`, has_ended() is never true.
   static Caller of_this_process();
   static Caller with_pid(pid_t pid);
 
@@ -21,8 +21,8 @@ class Caller {
  private:
   void add(pid_t pid);
 
-  bool ended_ = false;  // before lockctl could look at it
-  // It has ended when all of these have. Empty: it never ends.
+  bool ended_ = false;  // it exited before lockctl could inspect it
+  // The caller has exited once all of these have. Empty: it never counts as exited.
   std::vector<ProcessInfo> processes_;
 };
 

@@ -1,4 +1,4 @@
-// The two system calls for descriptors of processes. glibc has them only from 2.36 on.
+// Wrappers for two pidfd system calls, which glibc provides only from version 2.36.
 #pragma once
 
 #include <sys/syscall.h>

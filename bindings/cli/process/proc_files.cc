@@ -15,7 +15,7 @@ namespace {
 
 constexpr uint64_t kForkedWithoutExec = 0x40;  // the kernel's PF_FORKNOEXEC
 
-// A path below /proc, put together on the stack.
+// A path under /proc, built without allocating.
 class Path {
  public:
   explicit Path(pid_t pid) { add("/proc/").add(pid); }
@@ -58,7 +58,7 @@ bool proc_is_usable() {
 
 std::optional<ProcessInfo> read_process(pid_t pid) {
   std::array<char, 1024> buffer{};
-  // "pid (name) state parent group session ...", and the name may hold anything.
+  // The format is "pid (name) state parent group session ...". The name may contain any character.
   std::string_view text = read_some(Path(pid).add("/stat").open(), buffer);
   const size_t open = text.find('(');
   const size_t close = text.rfind(") ");
@@ -77,15 +77,15 @@ std::optional<ProcessInfo> read_process(pid_t pid) {
   info.group = number_in<pid_t>(fields[5]);
   info.session = number_in<pid_t>(fields[6]);
   info.forked = (number_in<uint64_t>(fields[9]) & kForkedWithoutExec) != 0;
-  // A process whose main thread has ended looks like a zombie while its other threads work.
+  // A process whose main thread has exited looks like a zombie while its other threads still run.
   info.running = (fields[3] != "Z" && fields[3] != "X") || number_in<int>(fields[20]) > 1;
   info.stopped = fields[3] == "T" || fields[3] == "t";
   info.started = number_in<uint64_t>(fields[22]);
   return info;
 }
 
-// A pidfd stays with the process that was checked. An old kernel has none, and a container may
-// forbid them.
+// A pidfd still refers to the checked process if its pid is reused before the signal is sent.
+// kill() is the fallback for old kernels, and for containers that forbid pidfds.
 bool send_signal(const ProcessInfo& process, int number) {
   const UniqueFd handle(open_pidfd(process.pid));
   const auto now = read_process(process.pid);
@@ -98,7 +98,7 @@ bool send_signal(const ProcessInfo& process, int number) {
 bool environment_has(pid_t pid, std::string_view entry) {
   const UniqueFd file = Path(pid).add("/environ").open();
   std::array<char, 4096> buffer{};
-  size_t matched = 0;  // bytes of the present entry; npos: it is another entry
+  size_t matched = 0;  // bytes matched in the current entry; npos: it doesn't match
   for (auto part = read_some(file, buffer); !part.empty(); part = read_some(file, buffer)) {
     for (const char byte : part) {
       if (byte == '\0' && matched == entry.size()) return true;
@@ -125,7 +125,7 @@ PidList::PidList() : directory_(open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC
 std::optional<pid_t> PidList::next() {
   for (;;) {
     if (at_ == size_) {
-      // Not readdir(): opendir() allocates.
+      // readdir() can't be used, because opendir() allocates.
       const ssize_t got = getdents64(directory_.get(), entries_.data(), entries_.size());
       if (got <= 0) return std::nullopt;
       size_ = static_cast<size_t>(got);

@@ -1,5 +1,5 @@
-// What /proc says about other processes, and signals to them. Everything here is async-signal-safe
-// and allocates nothing: the guard process uses it too.
+// Reads information about processes from /proc, and signals them. Everything here is
+// async-signal-safe and allocates nothing, because the guard process uses it too.
 #pragma once
 
 #include <sys/types.h>
@@ -20,8 +20,8 @@ struct ProcessInfo {
   pid_t parent = 0;
   pid_t group = 0;
   pid_t session = 0;
-  uint64_t started = 0;  // in ticks since the boot; a pid can come twice, but not with this
-  bool running = false;  // more than a zombie
+  uint64_t started = 0;  // in ticks since boot; distinguishes processes that reuse a pid
+  bool running = false;  // not a zombie
   bool stopped = false;  // by a signal or a debugger
   bool forked = false;   // a copy of its parent that has not called exec, such as a subshell
   std::array<char, 16> name_bytes{};
@@ -32,26 +32,26 @@ struct ProcessInfo {
   }
   bool is_older_than(const ProcessInfo& other) const {
     if (started != other.started) return started < other.started;
-    // The pids of one tick are close together, unless they wrapped around: at 32768 or above.
+    // Pids allocated in one tick are close together, unless they wrapped around (at 32768 or more).
     constexpr pid_t kFarApart = 16'384;
     return std::abs(pid - other.pid) > kFarApart ? pid > other.pid : pid < other.pid;
   }
 };
 
-// False if /proc is missing or belongs to another pid namespace. Its pids mean nothing here then.
+// Returns false if /proc is missing, or belongs to another pid namespace and so shows other pids.
 bool proc_is_usable();
 
 // nullopt: the process is gone, or hidden from this user.
 std::optional<ProcessInfo> read_process(pid_t pid);
 
-// Sends the signal if that pid is still this process. False: it is another user's.
+// Sends the signal, unless the pid has been reused. Returns false if permission is denied.
 bool send_signal(const ProcessInfo& process, int number);
 
 // Whether the environment that the process started with has this entry, "NAME=value".
 bool environment_has(pid_t pid, std::string_view entry);
 
-// The children of a process's main thread, as the kernel lists them: "12 34 ". The text is cut at
-// the end of `buffer`. nullopt: this kernel has no such list.
+// The children of a process's main thread, as the kernel lists them: "12 34 ". The text is
+// truncated to fit `buffer`. nullopt: this kernel doesn't provide the list.
 std::optional<std::string_view> read_children(pid_t pid, std::span<char> buffer);
 
 // All pids, in ascending order.

@@ -1,4 +1,4 @@
-// What lockctl says when it can't start a process or a thread.
+// The error that lockctl reports when it can't start a process or a thread.
 #pragma once
 
 #include <cerrno>
@@ -9,8 +9,8 @@
 
 namespace holdfast::cli {
 
-// `what`: "a process" or "a thread". `error` is the errno; EAGAIN's own text names no limit.
-// Don't reword the message: `run` stores it in the history if it can't restart its guard.
+// `what` is "a process" or "a thread". `error` is the errno; strerror(EAGAIN) names no limit. Don't
+// reword the message: `run` stores it in the history if it can't restart its guard.
 inline Failure cannot_start(const std::string& what, int error) {
   const std::string why =
       error == EAGAIN

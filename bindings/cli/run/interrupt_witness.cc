@@ -11,7 +11,7 @@ namespace {
 
 constexpr int kAnswerPatienceMs = 5000;
 
-// Notes signals until lockctl asks, or is gone.
+// The helper process: records SIGINTs until lockctl asks for the result, or exits.
 void witness(int socket) {
   sigset_t interrupt;
   sigemptyset(&interrupt);
@@ -21,13 +21,13 @@ void witness(int socket) {
   pollfd events[] = {{socket, POLLIN, 0}, {signals, POLLIN, 0}};
   while (events[0].revents == 0) {
     poll(events, 2, -1);
-    // Not only the terminal's own: a nested run passes Ctrl-C on with kill().
+    // Count any sender except lockctl, because a nested run forwards Ctrl-C with kill().
     signalfd_siginfo info{};
     while (read(signals, &info, sizeof info) > 0) {
       seen = seen || static_cast<pid_t>(info.ssi_pid) != getppid();
     }
   }
-  // Unread bytes would turn our end into a reset, and lockctl would read that before the answer.
+  // Drain the socket. Exiting with unread bytes would make lockctl read a reset, not the result.
   other_end_is_gone(socket);
   send(socket, &seen, sizeof seen, MSG_NOSIGNAL);
 }

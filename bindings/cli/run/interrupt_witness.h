@@ -1,8 +1,8 @@
-// Tells whether Ctrl-C was pressed while CMD had the terminal.
+// Detects whether Ctrl-C was pressed while CMD was the terminal's foreground job.
 //
-// The terminal then sends SIGINT to CMD's process group alone. Neither lockctl nor the script that
+// The terminal then sends SIGINT only to CMD's process group. Neither lockctl nor the script that
 // called it gets the signal, and CMD's exit status looks the same as after `kill -INT PID`. So a
-// helper process stands in CMD's group and notes the signal.
+// helper process joins CMD's group and records the signal.
 #pragma once
 
 #include <sys/types.h>
@@ -14,10 +14,10 @@ namespace holdfast::cli {
 
 class InterruptWitness {
  public:
-  // Failure: no process to be had.
+  // Throws Failure if the helper process can't be started.
   InterruptWitness(const Inherited& inherited, pid_t group);
 
-  // Whether the whole group got a SIGINT that lockctl did not send. Ask once.
+  // Whether the whole group got a SIGINT that lockctl did not send. Call it only once.
   bool saw_interrupt() const;
 
  private:

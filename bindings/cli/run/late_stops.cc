@@ -21,7 +21,7 @@ bool has_unread_sigchld(pid_t pid) {
   return (pending >> (SIGCHLD - 1) & 1U) != 0;
 }
 
-// nullopt: it is gone.
+// nullopt: the process is gone.
 std::optional<bool> is_stopped(const ProcessInfo& process) {
   const auto now = read_process(process.pid);
   if (!now || !now->same_process(process)) return std::nullopt;
@@ -49,7 +49,7 @@ void LateStops::watch(const std::vector<ProcessInfo>& resumed, int64_t now) {
 }
 
 void LateStops::undo(int64_t now) {
-  // A wrapper has one child for life, and can't reap it while stopped.
+  // Forget a parent whose child is gone: a wrapper has only one, and can't reap it while stopped.
   std::erase_if(wrappers_, [](const Wrapper& each) { return !is_stopped(each.child).has_value(); });
   for (Wrapper& wrapper : wrappers_) {
     if (!wrapper.has_read_sigchld && !has_unread_sigchld(wrapper.process.pid)) {

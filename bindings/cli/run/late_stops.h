@@ -1,8 +1,8 @@
-// Continues the wrappers that stop themselves after a pause is over.
+// Continues wrapper programs that stop themselves after a pause has ended.
 //
-// script(1), su(1) and runuser(1) stop when they learn that their child has stopped. They may learn
-// of the pause only after its SIGCONT. So for a while, a parent that is stopped gets another
-// SIGCONT, unless one of its children is stopped too, as after Ctrl-Z.
+// script(1), su(1) and runuser(1) stop themselves when they notice that their child has stopped,
+// which may be only after the pause's SIGCONT. So for a while afterwards, a stopped parent gets
+// another SIGCONT, unless one of its children is stopped too, as after Ctrl-Z.
 #pragma once
 
 #include <cstdint>
@@ -14,21 +14,21 @@ namespace holdfast::cli {
 
 class LateStops {
  public:
-  // `resumed` has children before their parents.
+  // `resumed` must list children before their parents.
   void watch(const std::vector<ProcessInfo>& resumed, int64_t now);
   bool is_watching() const { return !wrappers_.empty(); }
-  // Call it only while the lock is certain.
+  // Continues the wrappers that have stopped. Call it only while the lock is certainly held.
   void undo(int64_t now);
 
  private:
   struct Wrapper {
     ProcessInfo process;
     ProcessInfo child;
-    // script reads it late if it is blocked on its output. su never does: it calls waitpid().
+    // script reads SIGCHLD late if it is blocked on output. su never does: it calls waitpid().
     bool has_read_sigchld = false;
   };
 
-  std::vector<Wrapper> wrappers_;  // each parent may be one
+  std::vector<Wrapper> wrappers_;  // every resumed parent, since any may be a wrapper
   int64_t until_ = 0;
 };
 

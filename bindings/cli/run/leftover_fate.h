@@ -1,8 +1,8 @@
-// The rules for a process that is still there when CMD has ended: await it, end it, or leave it.
+// Decides what to do with a process that outlives CMD: wait for it, terminate it, or leave it.
 //
-// A slow reader of the job's output and a server look the same, so CMD's status decides. After a
-// success, ending a reader could lose data. After a failure, awaiting a server would keep the next
-// holder out for ever.
+// A slow reader of the job's output is indistinguishable from a server, so CMD's exit status
+// decides. After a success, terminating a reader could lose data. After a failure, waiting for a
+// server would block the next holder forever.
 #pragma once
 
 #include <algorithm>
@@ -16,7 +16,7 @@ enum class EndLeftovers { unset, readers, group, all, none, wait };  // --end-le
 
 struct LeftoverPolicy {
   EndLeftovers option = EndLeftovers::unset;
-  bool is_service = false;  // under `elect`, where a standby waits
+  bool is_service = false;  // under `elect`, where a standby is waiting for the lock
   std::chrono::nanoseconds grace{0};
 };
 
@@ -24,21 +24,21 @@ enum class JobEnd {
   success,
   failure,
   hangup,     // a failure just after a SIGHUP: CMD may have left its work running
-  cut_short,  // a signal has ended CMD, or the wait for its leftovers
+  cut_short,  // a signal terminated CMD, or interrupted the wait for its leftovers
 };
 
 struct LeftoverFacts {
   bool is_in_group = false;  // CMD's process group
   bool is_reader = false;    // of one of the job's pipes (pipe_readers.h)
   bool is_opaque = false;    // its descriptors can't be read, so it may be a reader
-  // Since another leftover last had the reader's pipe open for writing.
+  // The time since another leftover last had the reader's pipe open for writing.
   std::chrono::nanoseconds input_ended_for = std::chrono::nanoseconds::max();
-  bool is_hung_up = false;  // it is in CMD's session, and the job has had a SIGHUP
+  bool is_hung_up = false;  // it is in CMD's session, and the job has received a SIGHUP
 };
 
 enum class Fate { await, end, leave };
 
-// `waited` is the time for which the leftovers have run since CMD's end.
+// `waited` is the time for which the leftovers have run since CMD exited.
 constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& policy, JobEnd job,
                        std::chrono::nanoseconds waited) {
   using enum EndLeftovers;
@@ -48,8 +48,8 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
     const bool is_bounded = job != JobEnd::success && policy.option == unset;
     const auto bound = is_bounded && policy.is_service ? policy.grace : kLeftoverPatience;
     if (process.is_reader) {
-      // gzip and mail write only at the end of their input. So the writers are ended first, which
-      // takes up to a grace, and the reader gets one more.
+      // gzip and mail write only at the end of their input. So the writers are terminated first,
+      // which takes up to one grace period, and the reader then gets another.
       const bool is_flushing =
           process.input_ended_for < policy.grace && waited < bound + 2 * policy.grace;
       return !is_bounded || waited < bound || is_flushing ? Fate::await : Fate::end;
@@ -58,7 +58,7 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
       return waited < std::min(bound, kLeftoverPatience) ? Fate::await : Fate::end;
     }
   }
-  // A trap may hide a hangup behind any status, and leave a step such as `timeout 1h step &`.
+  // After a SIGHUP, a trap may exit with any status and leave `timeout 1h step &` running.
   if (job == JobEnd::hangup || (process.is_hung_up && policy.option == unset)) return Fate::end;
   return process.is_in_group && policy.option != none ? Fate::end : Fate::leave;
 }

@@ -68,7 +68,7 @@ Leftovers::Verdict Leftovers::judge() {
     if (fate == Fate::await) verdict.awaited.push_back(process);
     if (fate != Fate::end) continue;
     verdict.to_end.push_back(process);
-    // The processes that a handler of TERM starts to clean up must not get a TERM.
+    // The cleanup processes that a SIGTERM handler starts must not get a SIGTERM themselves.
     const bool is_cleanup = kill_at_ && !contains(awaited_, process);
     if (had_term || is_cleanup || fate_of(facts, policy_, job_, {}) != Fate::await) continue;
     verdict.overdue.push_back(process);
@@ -83,7 +83,7 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   // Without /proc, only the group is known.
   if (!proc_is_usable()) return policy_.option == EndLeftovers::wait && tree_.group().alive();
   Verdict verdict = judge();
-  // A look misses a process that forks and ends meanwhile, and its child too.
+  // Scan twice, because a scan can miss both a process that forks and exits, and its child.
   if (verdict.awaited.empty()) verdict = judge();
   awaited_ = verdict.awaited;
   std::erase_if(fed_at_,
@@ -100,7 +100,7 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   }
   if (verdict.awaited.empty()) return kill_at_.has_value();
   report_wait(verdict.awaited);
-  // The rest of the group may keep the readers' pipes open.
+  // Terminate the other processes now, because they may be keeping the readers' pipes open.
   if (!std::exchange(has_waited_, true)) terminate(verdict.to_end);
   return true;
 }
@@ -117,7 +117,7 @@ void Leftovers::terminate(const Processes& processes) {
 }
 
 Reach Leftovers::take_stock() {
-  // No process is awaited any more. One that turns up now is ended.
+  // The wait is over, so a process that would have been awaited is terminated instead.
   const auto is_ended = [this](const LeftoverFacts& facts) {
     return fate_of(facts, policy_, job_, waited_) != Fate::leave;
   };
@@ -126,7 +126,7 @@ Reach Leftovers::take_stock() {
   if (is_ended({.is_hung_up = had_hangup_})) reach = Reach::session;
   if (is_ended({})) reach = Reach::all;
   for (const ProcessInfo& process : tree_.running()) {
-    // It is no news that a signal to a process group ends the group.
+    // After a signal, terminating CMD's process group is expected, and isn't reported.
     const bool is_known = is_cut_short() && tree_.is_within(Reach::group, process) &&
                           !contains(awaited_, process) && !contains(crash_readers_, process);
     if (is_known || contains(terminated_, process)) continue;

@@ -1,5 +1,5 @@
-// The processes that are still there when CMD has ended: gathers the facts about them, carries out
-// their fates (leftover_fate.h) while some are awaited, and reports what became of them.
+// Manages the processes that outlive CMD: inspects them, waits for or terminates them as
+// leftover_fate.h decides, and reports the outcome.
 #pragma once
 
 #include <chrono>
@@ -20,29 +20,29 @@ class Leftovers {
   Leftovers(const Context& context, ProcessTree& tree, LeftoverPolicy policy)
       : context_(context), tree_(tree), policy_(policy) {}
 
-  // Call it when CMD has just ended: a reader may close its input soon. True: some are awaited.
+  // Call it as soon as CMD exits, before a reader closes its input. Returns whether to wait.
   bool begin(JobEnd job);
   void cut_short() { job_ = JobEnd::cut_short; }
   bool is_cut_short() const { return job_ == JobEnd::cut_short; }
-  // A signal that was not meant for the job has ended CMD. Its readers are named when they are
-  // ended.
+  // Call it if CMD died of a signal that wasn't meant for the whole job. Its readers are then
+  // reported when they are terminated.
   void note_crash();
   void note_hangup() { had_hangup_ = true; }
-  // True while processes finish under the lock. `waited` is as for fate_of().
+  // Returns true while the lock must be kept for leftovers. `waited` is as for fate_of().
   bool are_awaited(std::chrono::nanoseconds waited);
-  // Afterwards: notes the processes that are left, and returns which of them are to be ended.
+  // Call it after the wait. Records the remaining processes, and returns which ones to terminate.
   Reach take_stock();
-  // Names the processes that have outlived their KILL: once while the lock is kept for them, and
-  // once if it can't be. After CMD's end it also says, once, how to give up the daemons among them.
+  // Reports the processes that survived SIGKILL: once while the lock is kept for them, and once if
+  // it can't be. After CMD has exited, it also offers once to abandon the daemons among them.
   void report_survivors(const std::vector<ProcessInfo>& survivors, bool keeps_lock,
                         bool has_command = false);
-  // Only SIGTERM accepts that offer. Ctrl-C doesn't, because people press it repeatedly.
+  // SIGTERM accepts the offer to abandon daemons. Ctrl-C doesn't, as people press it repeatedly.
   void note_sigterm() { was_told_to_give_up_ = has_offered_to_give_up_; }
-  // Whether the lock is no longer kept for this process, which belongs to another user. That needs
-  // a process outside of CMD's session, and SIGTERM or, unless it is a step, --end-leftovers none.
+  // Whether the lock is no longer kept for this process, which belongs to another user. It must be
+  // outside CMD's session. SIGTERM abandons it, as does --end-leftovers none unless it is a step.
   bool abandons(const ProcessInfo& survivor) const;
 
-  // Names the processes that were ended, and those that go on without the lock.
+  // Reports the processes that were terminated, and those that keep running without the lock.
   void report() const;
   std::string history_text() const;  // empty, or clauses that each begin with "; "
 
@@ -51,7 +51,7 @@ class Leftovers {
   struct Verdict {
     Processes awaited;
     Processes to_end;
-    Processes overdue;  // those of to_end whose wait has just reached its bound
+    Processes overdue;  // those in to_end whose wait has just timed out
     bool has_overdue_opaque = false;
   };
 
@@ -67,16 +67,16 @@ class Leftovers {
   PipeReaders readers_;
   JobEnd job_ = JobEnd::success;
   std::chrono::nanoseconds waited_{0};
-  std::optional<std::chrono::nanoseconds> kill_at_;  // while processes that had their TERM run
+  std::optional<std::chrono::nanoseconds> kill_at_;  // when to SIGKILL the terminated processes
   bool has_waited_ = false;
   bool had_hangup_ = false;
   bool has_offered_to_give_up_ = false;
   bool was_told_to_give_up_ = false;
   std::map<pid_t, std::chrono::nanoseconds> fed_at_;  // when each reader last had a writer
-  Processes awaited_;                                 // at the last look
-  Processes terminated_;                              // during the wait
+  Processes awaited_;                                 // as of the last scan
+  Processes terminated_;                              // sent SIGTERM during the wait
 
-  // For the reports.
+  // The remaining fields are used only for reports.
   Processes crash_readers_;
   Processes long_awaited_;
   Processes overdue_;

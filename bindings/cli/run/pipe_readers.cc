@@ -21,7 +21,7 @@ std::filesystem::path descriptors_of(pid_t pid) {
   return "/proc/" + std::to_string(pid) + "/fd";
 }
 
-// A plain stat() would ask the server of a network file system, and block while that is away.
+// A plain stat() would contact a network file system's server, and block if it is unreachable.
 std::optional<PipeId> pipe_at(const std::filesystem::path& descriptor) {
   struct statx file {};
   const int result =
@@ -30,10 +30,10 @@ std::optional<PipeId> pipe_at(const std::filesystem::path& descriptor) {
   return PipeId{makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino};
 }
 
-// The permissions of a descriptor's link say whether it is open to read (S_IRUSR) or to write.
+// The mode of a descriptor's link shows whether it is open for reading (S_IRUSR) or writing.
 std::set<PipeId> pipes_of(pid_t pid, mode_t access) {
   std::set<PipeId> pipes;
-  std::error_code gone;  // or another user's: then none of its pipes is known
+  std::error_code gone;  // the process is gone or another user's, so no pipes are found
   for (std::filesystem::directory_iterator entry(descriptors_of(pid), gone), end;
        !gone && entry != end; entry.increment(gone)) {
     struct stat link {};
@@ -53,7 +53,7 @@ bool contains(const std::vector<ProcessInfo>& processes, const ProcessInfo& proc
 std::vector<ProcessInfo> find_opaque(const std::vector<ProcessInfo>& members) {
   std::vector<ProcessInfo> opaque;
   for (const ProcessInfo& process : members) {
-    // This link needs the same right as those of the descriptors, and can't be closed.
+    // Test `exe`, which needs the same permission as the descriptors' links but can't be closed.
     std::error_code error;
     const bool is_denied =
         std::filesystem::read_symlink(descriptors_of(process.pid) / "../exe", error).empty() &&
@@ -100,7 +100,7 @@ std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& membe
       others.push_back(process);
     }
   }
-  // A daemon goes on, and keeps the pipes that it has inherited.
+  // A daemon keeps running with its inherited pipes open, so their readers would never see EOF.
   for (const ProcessInfo& other : others) {
     if (!group || other.group == *group) continue;
     const std::set<PipeId> kept = pipes_of(other.pid, S_IWUSR);

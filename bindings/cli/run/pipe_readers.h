@@ -1,9 +1,10 @@
-// The leftovers that still work on the job's output, as in `dump | tee >(xz >f)` or behind
-// `exec > >(mail ...)`. They end by themselves when they have read it all.
+// Finds the leftovers that are still processing the job's output, as in `dump | tee >(xz >f)` or
+// `exec > >(mail ...)`. They exit by themselves at the end of their input.
 //
-// A reader is in CMD's session, and has a pipe of the job's own as its standard input. What it has
-// started counts too. But the pipe must come to an end. So its other writers may only be readers,
-// or younger processes of CMD's group, which are ended: `tail -f log | grep x &` has no reader.
+// A *reader* is in CMD's session, and its standard input is a pipe that the job created. Its
+// descendants count too. But the pipe must eventually reach EOF, so its writers must themselves be
+// readers, or younger processes in CMD's group, which get terminated. For example, `tail -f log |
+// grep x &` has no reader.
 #pragma once
 
 #include <sys/types.h>
@@ -17,8 +18,8 @@ namespace holdfast::cli {
 
 class PipeReaders {
  public:
-  // `members` are those of the tree that run, the oldest first. `group` is CMD's; nullopt:
-  // the members outside of it are ended too.
+  // `members` are the tree's running processes, oldest first. `group` is CMD's process group, or
+  // nullopt if the members outside that group will be terminated too.
   std::vector<ProcessInfo> find(const std::vector<ProcessInfo>& members,
                                 std::optional<pid_t> group);
 
@@ -26,11 +27,11 @@ class PipeReaders {
   std::vector<ProcessInfo> known_;  // a reader may close its input before it has finished
 };
 
-// The members whose descriptors this process may not read, and what they have started.
+// The members whose descriptors this process may not inspect, and their descendants.
 std::vector<ProcessInfo> find_opaque(const std::vector<ProcessInfo>& members);
 
-// The readers whose pipe a member has open for writing, and what they have started. An opaque
-// member may have any pipe.
+// The readers whose pipe a member has open for writing, and their descendants. If any member is
+// opaque, returns all readers, because it may have any pipe open.
 std::vector<ProcessInfo> find_fed(const std::vector<ProcessInfo>& readers,
                                   const std::vector<ProcessInfo>& members,
                                   const std::vector<ProcessInfo>& opaque);

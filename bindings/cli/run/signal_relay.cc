@@ -5,9 +5,9 @@
 namespace holdfast::cli {
 namespace {
 
-// A sender that goes through all processes reaches the guard within this time of lockctl.
+// A sender that signals all processes reaches the guard within this time of reaching lockctl.
 constexpr int64_t kStopSpreadNs = 200'000'000;
-// On a busy machine lockctl may read its signal so much later than the guard.
+// On a busy machine, lockctl may read its signal this much later than the guard does.
 constexpr int64_t kLookBackNs = 2'000'000'000;
 
 }  // namespace

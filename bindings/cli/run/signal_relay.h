@@ -1,11 +1,11 @@
-// Passes the signals that lockctl gets on to CMD: each to the right processes, and once.
+// Forwards the signals that lockctl receives to CMD, each once and to the right processes.
 //
-// A reload (HUP, USR1, ...) goes to CMD alone, as it would without lockctl: CMD's workers don't
-// expect it. A stop (TERM, INT, QUIT) goes where --signal-to says. The terminal's signals go to the
-// whole group.
+// A reload signal (HUP, USR1, ...) goes only to CMD, as it would without lockctl, because CMD's
+// workers don't expect it. A *stop* (TERM, INT, QUIT) goes where --signal-to says. Signals from the
+// terminal go to the whole group.
 //
-// systemd sends a stop to every process of a service, so CMD has it already, and many programs take
-// a second one for "abort". So a stop waits a moment here, and is dropped if the guard got it too.
+// systemd sends a stop to every process of a service, including CMD, and many programs treat a
+// second one as "abort". So a stop is delayed briefly, and dropped if the guard received it too.
 #pragma once
 
 #include <cstdint>
@@ -25,13 +25,13 @@ class SignalRelay {
       : group_(group), guard_(guard), stops_to_(stops_to) {}
 
   void pass_on(int number, bool is_from_terminal, int64_t now);
-  // Sends the stops that have waited long enough.
+  // Forwards the stop signals whose delay has passed.
   void step(int64_t now);
-  // When step() has something to do; nullopt: no stop waits.
+  // When to call step() next. nullopt: no stop signal is pending.
   std::optional<int64_t> next_step() const;
-  // CMD was reaped, so its pid may be a stranger's.
+  // Call it once CMD has been reaped, because its pid may be reused.
   void forget_command() { has_command_ = false; }
-  // Somebody else has sent SIGTERM to every process.
+  // Whether another program has sent SIGTERM to every process of the job.
   bool all_had_term() const { return all_had_term_; }
 
  private:

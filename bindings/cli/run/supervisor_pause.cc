@@ -1,5 +1,5 @@
-// Supervisor: --ride-out. The tree stands still while its lock is uncertain, and goes on only when
-// the cell has confirmed the lease and every lock. It is killed without running again otherwise.
+// Supervisor: --ride-out. The tree is paused while its lock is uncertain, and resumes only when the
+// cell has confirmed the lease and every lock. Otherwise it is killed without running again.
 #include <signal.h>
 
 #include <fmt/format.h>
@@ -10,14 +10,14 @@
 
 namespace holdfast::cli {
 
-// True: the tree is paused, and stays so for now. False: it runs, or is to be ended.
+// Returns true if the tree stays paused for now, and false if it is running or must be terminated.
 bool Supervisor::ride_out(int64_t now) {
   const bool is_uncertain = now >= times_.term_at;
   if (is_uncertain && now >= times_.ride_until) return false;
   if (is_uncertain && !guard_.is_paused() && !pause()) return false;
   if (!guard_.is_paused()) return false;
   if (!std::exchange(knows_of_pause_, true)) {
-    paused_at_ = std::min(now, times_.term_at);  // the guard may have been first
+    paused_at_ = std::min(now, times_.term_at);  // the guard may have paused it earlier
     terminal_.take_back(leader_);                // so that Ctrl-C reaches us
     if (is_uncertain) {
       hook_.tell(JeopardyHook::State::suspended, acquisition_.deadline());
@@ -29,7 +29,7 @@ bool Supervisor::ride_out(int64_t now) {
                       acquisition_.lock_names(), acquisition_.with_cause(kRenewalFailed)));
     }
   }
-  // The clock anew: pausing takes time.
+  // Read the clock again, because pausing takes time.
   if (rpc::boottime_now().ns >= graces_.times(acquisition_.confirmed_until()).term_at) {
     if (!is_uncertain) acquisition_.confirm();
     return true;
@@ -53,7 +53,7 @@ void Supervisor::undo_late_stops() {
   if (!guard_.is_paused() && now < times_.term_at) late_stops_.undo(now);
 }
 
-// False: a process of the tree can't be stopped. Then TERM is the only way, as sudo passes it on.
+// Returns false if a process can't be stopped. Then only SIGTERM helps, because sudo forwards it.
 bool Supervisor::pause() {
   guard_.set_paused(true);
   if (tree_.pause(times_.kill_at)) return true;
@@ -62,7 +62,8 @@ bool Supervisor::pause() {
   return false;
 }
 
-// True: the signal is dealt with. The command can't act on a request to end without running.
+// Returns true if the signal was handled. A request to terminate kills the paused command, because
+// the command would have to run to handle it.
 bool Supervisor::on_signal_in_pause(int number) {
   if (number == SIGTSTP) {
     signals_.stop_self(true);

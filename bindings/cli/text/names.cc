@@ -14,7 +14,7 @@ bool is_blank(const Character& character) {
   return character.is_space() || character.is_invisible();
 }
 
-// Which characters NFC would change: from the first that differs to the last.
+// The range of characters that NFC would change, from the first difference to the last.
 std::pair<size_t, size_t> not_composed(std::string_view name, const std::vector<Character>& all) {
   const std::string nfc = to_nfc(name);
   const std::vector<Character> composed = characters_of(nfc);

@@ -1,5 +1,5 @@
-// Names of locks and keys that look like other names. The cell compares bytes: "deploy " is not
-// "deploy", and an é of two code points is not the é of one.
+// Handles names of locks and keys that look like other names. The cell compares bytes, so "deploy "
+// is not "deploy", and a decomposed é is not a precomposed é.
 #pragma once
 
 #include <string>
@@ -10,16 +10,16 @@
 
 namespace holdfast::cli {
 
-// The name with escapes where the eye would miss something: `deploy\x20`, `cafe\u0301`.
+// Returns the name with its easily overlooked characters escaped: `deploy\x20`, `cafe\u0301`.
 std::string shown_name(std::string_view name);
 
 // A warning if the name begins or ends with something invisible, and one if it is not in NFC.
 std::vector<std::string> warnings_about(std::string_view name);
 
-// The text of `why`, line by line, with its locks as shown_name() has them.
+// Splits the text of `why` into lines, with the lock names escaped by shown_name().
 std::vector<std::string> lines_of(const Why& why);
 
-// A key or a value as a result on stdout: as it is for a program, and harmless on a terminal.
+// Prepares a key or a value for stdout: unchanged for a pipe or file, and escaped for a terminal.
 std::string for_stdout(std::string_view bytes);
 
 }  // namespace holdfast::cli

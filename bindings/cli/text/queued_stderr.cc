@@ -16,8 +16,8 @@ namespace {
 
 constexpr std::chrono::milliseconds kStuckAfter{100};
 
-// A caller may read the pipe only after our exit. With more room, neither waits for the other. Each
-// blocked writer needs a page of its own, and the client's log may be waiting too.
+// Enlarges the pipe, because a caller that reads it only after lockctl exits would deadlock. Each
+// blocked writer needs its own page, and the client library's log may be blocked too.
 void widen_stderr_pipe() {
   constexpr int kLeastPipeBytes = 64 * 1024;
   const int size = fcntl(STDERR_FILENO, F_GETPIPE_SZ);
@@ -57,7 +57,7 @@ void QueuedStderr::push(std::string line) {
   lines_.push_back(std::move(line));
   changed_.notify_all();
   if (writer_.joinable()) return;
-  // The thread inherits the mask. It must not take a signal that is meant for the main thread.
+  // The thread inherits this signal mask, so it can't receive signals meant for the main thread.
   sigset_t all;
   sigset_t before;
   sigfillset(&all);
@@ -65,7 +65,7 @@ void QueuedStderr::push(std::string line) {
   try {
     writer_ = std::thread([this] { write_until_closed(); });
   } catch (const std::system_error&) {
-    // At the limit of processes. The next line tries again, or the destructor writes them all.
+    // The process limit is reached. The next line retries, or the destructor writes the lines.
   }
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }

@@ -1,7 +1,7 @@
-// Keeps a reader of stderr from blocking a thread that has a lock to keep.
+// Keeps a slow reader of stderr from blocking a thread that must keep a lock alive.
 //
-// A pager that shows its first page, or a terminal after Ctrl-S, takes no more bytes. O_NONBLOCK is
-// no way out: the command shares that flag. So a thread writes, and the lines wait for it.
+// A pager showing its first page, or a terminal after Ctrl-S, stops reading. O_NONBLOCK can't be
+// used, because the command shares that flag. So a separate thread writes the lines from a queue.
 #pragma once
 
 #include <chrono>
@@ -14,17 +14,17 @@
 
 namespace holdfast::cli {
 
-// While one exists, write() never blocks. Make it before the threads that write.
+// While an instance exists, write() never blocks. Construct it before the threads that write.
 class QueuedStderr {
  public:
   QueuedStderr();
-  // Writes the remaining lines, and may block. So release the lock first.
+  // Writes the remaining lines. This may block, so release the Holdfast lock first.
   ~QueuedStderr();
   QueuedStderr(const QueuedStderr&) = delete;
   QueuedStderr& operator=(const QueuedStderr&) = delete;
 
   static void write(std::string line);
-  // False: lines are still waiting.
+  // Returns false if lines are still queued after `patience`.
   bool flush_within(std::chrono::nanoseconds patience);
 
  private:
@@ -39,7 +39,7 @@ class QueuedStderr {
   std::deque<std::string> lines_;
   bool is_writing_ = false;
   bool is_closed_ = false;
-  std::thread writer_;  // from the first line on: most runs print nothing
+  std::thread writer_;  // started by the first line, because most runs print nothing
 };
 
 }  // namespace holdfast::cli

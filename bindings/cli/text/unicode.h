@@ -1,4 +1,4 @@
-// Characters of UTF-8 text, and the facts about them that decide how lockctl shows them.
+// Splits UTF-8 text into characters, and classifies them for display.
 #pragma once
 
 #include <string>
@@ -13,17 +13,17 @@ struct Character {
   bool valid = true;  // false: one byte that is not UTF-8, and `code` is its value
 
   bool is_control() const;  // C0, DEL and C1
-  // It has no shape, or changes how its neighbours are shown: U+200B, U+202E, U+2028 and the like.
+  // Whether it has no glyph, or affects how its neighbours are shown: U+200B, U+202E, U+2028, etc.
   bool is_invisible() const;
   bool is_space() const;
-  // As bash's $'...' takes it: \x20, \u202e, \U000e0041.
+  // The escape sequence in the syntax of bash's $'...': \x20, \u202e, \U000e0041.
   std::string escaped() const;
 };
 
-// They point into `text`.
+// The characters' `bytes` point into `text`.
 std::vector<Character> characters_of(std::string_view text);
 
-// Unicode's composed form. Text that is not UTF-8 comes back as it is.
+// Converts to Unicode's composed form (NFC). Invalid UTF-8 is returned unchanged.
 std::string to_nfc(std::string_view text);
 
 }  // namespace holdfast::cli

@@ -1,4 +1,4 @@
-// lockctl acl: the rules that say who may read, use and administer what.
+// lockctl acl: manages the access rules, which say who may read, use and administer what.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -17,7 +17,7 @@ namespace {
 
 constexpr size_t kMaxLinesTold = 20;
 
-// openssl prints a fingerprint in capitals, with colons.
+// Normalizes a fingerprint, because openssl prints it in upper case and with colons.
 std::string canonical_who(std::string who) {
   constexpr std::string_view kCertificate = "cert:";
   if (!who.starts_with(kCertificate)) return who;
@@ -49,7 +49,7 @@ void tell_lines(const Context& context, const std::vector<std::string>& lines) {
   }
 }
 
-// A8: before the change is made. No right: the rule is removed.
+// A8: lists the waits and holds that a change would forbid. nullopt `right`: the rule is removed.
 void warn_of_losses(const Context& context, Cell& cell, const base::RuleKey& key,
                     std::optional<base::Right> right) {
   const Rules rules = cell.rules();
@@ -163,12 +163,12 @@ struct TestOptions {
 base::Principal principal_to_test(const TestOptions& options) {
   const std::string who = checked_key(options.who, options.name).who;
   base::Principal principal;
-  // A group or a certificate is tried under a name that no rule can have.
+  // A group or a certificate is tested under the name ":", which no rule can have.
   const bool is_name = !who.starts_with('@') && !who.starts_with("cert:");
   principal.name = is_name ? who : ":";
   principal.local_admin = who == "unix:root";
   if (who.starts_with('@')) principal.groups.push_back(who);
-  // Such names and groups come only with a certificate, so @tls:any applies to them.
+  // All other names and groups come only from certificates, so @tls:any applies to them.
   if (who != base::kAnybody && !who.starts_with("unix:") && !who.starts_with("@unix:")) {
     principal.certificate = who.starts_with("cert:") ? who : "cert:";
   }
@@ -183,7 +183,7 @@ int test_right(Context& context, const TestOptions& options) {
   Cell cell = context.connect();
   const Rules rules = cell.rules();
   const locks::RuleTable table = table_of(rules);
-  // Others may be shown too few rules for a true answer.
+  // Testing another principal needs `admin`, because other callers may not see all relevant rules.
   const Identity me = cell.whoami();
   const base::Principal caller{me.name, me.groups, me.certificate, me.local_admin};
   const auto is_own = [&me](const std::string& group) {
@@ -232,7 +232,7 @@ void add_test(Verbs& verbs, CLI::App* group) {
   verbs.on(app, [options](Context& context) { return test_right(context, *options); });
 }
 
-// A5: enabling the rules must not be what stops a service.
+// A5: reports the current and recent users that enabling the rules would lock out.
 bool would_lock_out(const Context& context, Cell& cell, const Rules& rules) {
   const locks::RuleTable table = table_of(rules);
   std::vector<std::string> lines = leases_without_use(cell, table, "");

@@ -19,7 +19,7 @@ bool may_use(const locks::RuleTable& rules, const Owner& owner, const std::strin
   return rules.judge(principal_of(proven_of(owner)), lock).right >= base::Right::kUse;
 }
 
-// Nothing if the lease has just ended, or the caller administers only a prefix.
+// Returns nullopt if the lease has just ended, or if the caller administers only a prefix.
 std::optional<Owner> owner_of(Cell& cell, const std::string& lease) {
   try {
     return cell.lease(lease).owner;
@@ -79,13 +79,13 @@ std::vector<std::string> leases_without_use(Cell& cell, const locks::RuleTable& 
 }
 
 std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleTable& rules) {
-  std::map<std::string, std::string> newest;  // by name; without one, by host, user and program
+  std::map<std::string, std::string> newest;  // by name, or else by host, user and program
   const auto look_at = [&](const Event& event) {
     if (event.type != "grant" && event.type != "queue") return;
     const Owner& owner = event.owner;
     const std::string name = proven_of(owner).name;
     const std::string unnamed = fmt::format("* {} {} {}", owner.host, owner.user, owner.program);
-    if (name != "*") newest.erase(unnamed);  // it has been given a certificate since
+    if (name != "*") newest.erase(unnamed);  // this program has since been given an identity
     if (may_use(rules, owner, event.name)) return;
     newest[name == "*" ? unnamed : name] =
         fmt::format("{} used {} recently ({} {})", name, shown_name(event.name), where(event.owner),

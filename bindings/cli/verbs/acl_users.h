@@ -1,5 +1,5 @@
-// Who would lose the use of a lock under other rules. lockctl works this out with the cell's own
-// code, from what the cell shows.
+// Predicts who would lose access to a lock under different access rules. lockctl evaluates the
+// rules with the cell's own code, on the data that the cell lets it read.
 #pragma once
 
 #include <string>
@@ -13,12 +13,12 @@ namespace holdfast::cli {
 locks::RuleTable table_of(const Rules& rules);
 base::Principal principal_of(const Proven& proven);
 
-// A line for each lease that holds or waits for a lock under `prefix` which its name may not use.
+// Returns a line for each hold, wait or leased key under `prefix` that its owner may not use.
 std::vector<std::string> leases_without_use(Cell& cell, const locks::RuleTable& rules,
                                             const std::string& prefix);
-// A line for each name that took or waited for a lock in the last seven days, and may not use it.
+// Returns a line for each user that held or awaited a lock in the last 7 days, and may not use it.
 std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleTable& rules);
-// A sentence that says how much of those days the history still has.
+// Returns a sentence that says how much of the last 7 days the history covers.
 std::string reach_of_history(Cell& cell);
 
 }  // namespace holdfast::cli

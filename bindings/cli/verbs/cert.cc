@@ -1,5 +1,4 @@
-// lockctl cert: makes a cell's CA and the certificates of nodes and clients, and shows them. It
-// needs no cell.
+// lockctl cert: creates and shows a cell's CA and its node and client certificates, offline.
 #include "bindings/cli/verbs/cert.h"
 
 #include <algorithm>
@@ -45,7 +44,7 @@ const char* kind_of(X509& certificate, const rpc::Certificate& read) {
   return X509_check_ca(&certificate) != 0 ? "ca" : "client";
 }
 
-// `key_file` is empty unless the certificate was just made.
+// `key_file` is empty unless the certificate was just created.
 std::string certificate_to_json(X509& certificate, const std::string& file,
                                 const std::string& key_file) {
   const rpc::Certificate read = rpc::read_certificate(certificate);
@@ -115,7 +114,8 @@ Issued read_ca(const CertOptions& options) {
                     options.ca.empty() ? options.out : options.ca));
   }
   Issued ca{nullptr, rpc::read_private_key(directory / "ca.key")};
-  // While a CA is exchanged the file has two. A renewed CA may have kept its key.
+  // During a CA rotation the file has two certificates. If both match the key, use the one that
+  // expires last.
   for (rpc::OwnedX509& each : rpc::read_certificates(directory / "ca.crt")) {
     if (X509_check_private_key(each.get(), ca.key.get()) != 1) continue;
     if (!ca.certificate || end_of(*each) > end_of(*ca.certificate))
@@ -137,7 +137,7 @@ Issued read_ca(const CertOptions& options) {
 
 int make(Context& context, const CertOptions& options, const Issued* ca) {
   const Issued made = rpc::issue(options.subject, ca);
-  std::error_code ignored;  // writing says what is wrong
+  std::error_code ignored;  // saving the files reports any error
   fs::create_directories(options.out, ignored);
   const std::string stem = (fs::path(options.out) / file_stem(options.subject)).lexically_normal();
   rpc::save(made, stem);
@@ -166,7 +166,7 @@ int make_ca(Context& context, CertOptions& options) {
   return make(context, options, nullptr);
 }
 
-// As a certificate has it: without brackets, and without the port that was given with it.
+// Validates a host, and returns it as a certificate stores it: without brackets or a port.
 std::string checked_host(const std::string& typed) {
   std::string why;
   const bool is_bare_v6 = std::ranges::count(typed, ':') > 1 && !typed.starts_with('[');
@@ -204,7 +204,7 @@ int make_client(Context& context, CertOptions& options) {
   Subject& subject = options.subject;
   check_client_name("NAME", subject.name);
   for (std::string& group : subject.groups) {
-    if (group.starts_with('@')) group.erase(0, 1);  // as rules write it
+    if (group.starts_with('@')) group.erase(0, 1);  // accept the syntax of access rules
     check_name("--group", group);
   }
   if (subject.groups.size() > rpc::kMaxCertificateGroups) {
@@ -237,7 +237,7 @@ std::shared_ptr<CertOptions> add_maker(Verbs& verbs, CLI::App* app, Subject::Kin
 
 }  // namespace
 
-// Two CAs differ by name, so that a refusal can say which one signed.
+// Each CA gets a unique name, so that an error can say which one signed a certificate.
 std::string new_ca_name() {
   return fmt::format("Holdfast CA {:08x}", std::random_device()());
 }

@@ -1,4 +1,4 @@
-// lockctl console: the console of a closed cell, for this user's browser.
+// lockctl console: lets a local browser use the web console of a cell that requires certificates.
 #include "bindings/cli/console/console_relay.h"
 #include "bindings/cli/verb.h"
 
@@ -13,7 +13,7 @@ void add_console(Verbs& verbs) {
                 "\nExample:\n"
                 "  lockctl console");
   verbs.on(app, [](Context& context) -> int {
-    context.connect().status();  // a wrong endpoint or certificate is told here, not in the browser
+    context.connect().status();  // report a wrong endpoint or certificate here, not in the browser
     relay_console(locate(context.cell_options()), [&context](const std::string& address) {
       context.out.line(context.globals.json ? R"({"url":")" + address + R"("})" : address);
       context.out.flush();

@@ -33,7 +33,7 @@ struct InitOptions {
   std::string admin = "admin";
 
   std::string folder(const std::string& name) const {
-    // scp would take the one for an option, and the other for a host.
+    // scp would read a leading dash as an option, and the text before a colon as a host.
     const bool misleads = out.starts_with('-') || out.find(':') < out.find('/');
     return std::filesystem::path(misleads ? "./" + out : out) / name;
   }
@@ -53,7 +53,7 @@ void check_folder_names(const InitOptions& options, const Founders& founders) {
                     "can't contain a slash, or begin with . or -",
                     admin));
   }
-  // Some file systems ignore the case.
+  // Some file systems are case-insensitive.
   const auto same = [](const std::string& a, const std::string& b) {
     return strcasecmp(a.c_str(), b.c_str()) == 0;
   };
@@ -77,7 +77,7 @@ void check_folders_are_new(const InitOptions& options, const Founders& founders)
   std::vector<std::string> names{"ca", options.admin};
   for (const rpc::Address& founder : founders) names.push_back(founder.host);
   for (const std::string& name : names) {
-    std::error_code ignored;  // writing says what is wrong
+    std::error_code ignored;  // creating the directories reports any error
     if (!exists(std::filesystem::symlink_status(options.folder(name), ignored))) continue;
     throw Failure(
         kExitNo, "conflict",
@@ -93,7 +93,7 @@ void write_cell_folders(const InitOptions& options, const Founders& founders) {
   const rpc::Issued ca = rpc::issue({.name = new_ca_name(), .days = kCaDays}, nullptr);
   folders.add(options.folder("ca"), 0700);
   rpc::save(ca, options.folder("ca") + "/ca");
-  // Only the key is private: a copy may give the folder's mode to /etc/holdfast.
+  // Only the key is private, because copying the directory may give its mode to /etc/holdfast.
   const auto add_folder = [&](const std::string& name, const rpc::Subject& subject) {
     std::filesystem::path folder = options.folder(name);
     folders.add(folder, 0755);
@@ -146,8 +146,8 @@ std::vector<std::string> starting_commands(const InitOptions& options, const Fou
   return commands;
 }
 
-// The variables overrule every client.toml, and no other cell has this CA. So these commands can't
-// change the rules of a cell that the operator already uses.
+// The exported variables override every client.toml, and no other cell has this CA. So these
+// commands can't change the access rules of another cell that the operator uses.
 std::vector<std::string> securing_commands(const InitOptions& options, const Founders& founders) {
   std::string endpoints;
   for (const rpc::Address& each : founders) {
@@ -163,7 +163,7 @@ std::vector<std::string> securing_commands(const InitOptions& options, const Fou
                   shell_word(endpoints), file("ca.crt"), file(stem + ".crt"), file(stem + ".key")),
       fmt::format("lockctl --timeout 1m acl set {} '' admin", shell_word(options.admin)),
       "lockctl acl enable"};
-  // A single node keeps the cell that the package started, which knows it as 127.0.0.1.
+  // A single node keeps the cell that its package started, where its address is still 127.0.0.1.
   if (founders.size() == 1 && !is_on_loopback(founders.front())) {
     commands.push_back("lockctl member update " + shell_word("1=" + endpoints));
   }

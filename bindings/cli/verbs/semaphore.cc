@@ -1,4 +1,4 @@
-// lockctl semaphore: an administrator sets the capacity of a semaphore, also while it is in use.
+// lockctl semaphore: lets an administrator set a semaphore's capacity, even while it is in use.
 #include <limits>
 #include <memory>
 

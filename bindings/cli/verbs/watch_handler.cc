@@ -30,22 +30,22 @@ constexpr int64_t kHandlerGraceMs = 2000;
 constexpr int kHandlerLookEveryMs = 10;
 constexpr int kOrphanLookEveryMs = 500;
 
-// Returns when `is_done()`, or after the grace.
+// Returns when `is_done()` is true, or after the grace period.
 template <class Condition>
 void wait_for_grace(const Condition& is_done) {
   const base::Instant end = rpc::boottime_now() + base::Duration::from_ms(kHandlerGraceMs);
   while (!is_done() && rpc::boottime_now() < end) poll(nullptr, 0, kHandlerLookEveryMs);
 }
 
-// While it exists, orphans below lockctl become its children. Ctrl-C may end a handler before
-// lockctl has looked, and then nothing else leads to a child that has dropped its environment.
+// Makes lockctl adopt orphaned descendants while this object exists. Ctrl-C may kill a handler
+// before lockctl has scanned /proc, and a child that has cleared its environment would be lost.
 class Subreaper {
  public:
   Subreaper() {
     signal(SIGCHLD, SIG_DFL);
     prctl(PR_SET_CHILD_SUBREAPER, 1);
   }
-  // Between handlers nobody waits for those that were adopted, so the kernel reaps them.
+  // Between handlers, nothing waits for adopted children, so let the kernel reap them.
   ~Subreaper() {
     prctl(PR_SET_CHILD_SUBREAPER, 0);
     signal(SIGCHLD, SIG_IGN);
@@ -64,8 +64,8 @@ class Handler {
     tree_.begin(pid_, started_);
   }
 
-  // It stays a zombie until reap(), so its pid is not given to another process. Other children are
-  // reaped on the way.
+  // The handler stays a zombie until reap(), so its pid can't be reused. Other children that have
+  // exited are reaped here.
   bool has_exited() const {
     for (;;) {
       siginfo_t info{};
@@ -81,7 +81,7 @@ class Handler {
     return WIFSIGNALED(status) ? kExitSignalBase + WTERMSIG(status) : WEXITSTATUS(status);
   }
 
-  // A terminal sends its signal to the handler too. The handler then gets time to obey that one.
+  // `has_the_signal`: the terminal has signalled the handler too, so first give it time to exit.
   void end(bool has_the_signal) {
     if (has_the_signal) wait_for_grace([this] { return has_exited(); });
     if (started_ != 0) return end_tree();
@@ -91,7 +91,7 @@ class Handler {
     kill(pid_, SIGKILL);
   }
 
-  // The duty of the guard process.
+  // The main loop of the guard process.
   void end_when_lockctl_is_gone(int socket) {
     pollfd closed{socket, POLLIN, 0};
     while (!other_end_is_gone(socket)) {
@@ -108,7 +108,7 @@ class Handler {
   void end_tree() {
     const auto is_gone = [this] { return tree_.count(Reach::all).running == 0; };
     tree_.terminate(Reach::all);
-    // The handler may wait for the end of an orphan, and to it a zombie looks alive.
+    // has_exited() also reaps orphans. To a handler that waits for one, a zombie looks alive.
     wait_for_grace([&] { return has_exited() && is_gone(); });
     wait_for_grace([&] {
       tree_.kill(Reach::all);
@@ -117,9 +117,9 @@ class Handler {
   }
 
   Subreaper subreaper_;
-  ProcessTree tree_;  // if earlier handlers have left children, it knows orphans only by the mark
+  ProcessTree tree_;  // finds orphans only by the mark if earlier handlers left children
   pid_t pid_ = -1;
-  uint64_t started_ = 0;  // 0: /proc is of no use
+  uint64_t started_ = 0;  // 0: /proc is unusable
 };
 
 void Handler::spawn(Context& context, int input_fd) {
@@ -138,7 +138,7 @@ void Handler::spawn(Context& context, int input_fd) {
   posix_spawn_file_actions_adddup2(&actions, input_fd, STDIN_FILENO);
   posix_spawnattr_t attributes;
   posix_spawnattr_init(&attributes);
-  // The handler gets the signals as lockctl was started with them.
+  // The handler inherits the signal mask and SIGPIPE disposition that lockctl was started with.
   sigset_t defaults;
   sigemptyset(&defaults);
   if (!context.inherited.pipe_ignored) sigaddset(&defaults, SIGPIPE);
@@ -158,17 +158,17 @@ void Handler::spawn(Context& context, int input_fd) {
   if (info) started_ = info->started;
 }
 
-// Writes as much as the pipe takes, and closes it behind the last byte.
+// Writes as much as the pipe accepts, and closes it after the last byte.
 void feed_handler(UniqueFd& pipe, std::string_view& input) {
   if (pipe.get() < 0) return;
   const ssize_t count = write(pipe.get(), input.data(), input.size());
   if (count > 0) input.remove_prefix(static_cast<size_t>(count));
-  const bool is_unread = count < 0 && errno != EAGAIN;  // that is the handler's own business
+  const bool is_unread = count < 0 && errno != EAGAIN;  // the handler need not read its input
   if (input.empty() || is_unread) pipe.reset();
 }
 
-// A handler that sets the terminal from the background must stop the whole job. Otherwise the
-// shell would not notice.
+// Unblocks SIGTTOU. If a handler changes terminal settings from the background, lockctl must stop
+// too, or the shell wouldn't notice.
 void stop_at_terminal_output() {
   sigset_t output;
   sigemptyset(&output);
@@ -202,7 +202,7 @@ int run_handler(Context& context, const std::string& input) {
         failure.what());
   }
   for (;;) {
-    // Signals come second: a handler that died of Ctrl-C may have left children.
+    // Handle signals before returning: a handler that died of Ctrl-C may have left children.
     const bool is_over = handler.has_exited() && writes.get() < 0;
     while (const auto number = signals.next()) {
       if (*number == SIGTSTP) signals.stop_self(false);
@@ -211,7 +211,7 @@ int run_handler(Context& context, const std::string& input) {
       throw Interrupted{*number};
     }
     if (is_over) return handler.reap();
-    // The loop above may have taken the SIGCHLD.
+    // The loop above may have consumed the handler's SIGCHLD, so check again before polling.
     if (handler.has_exited() && writes.get() < 0) continue;
     std::array<pollfd, 2> events = {{{signals.fd(), POLLIN, 0}, {writes.get(), POLLOUT, 0}}};
     poll(events.data(), events.size(), -1);

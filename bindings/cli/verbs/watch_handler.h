@@ -1,7 +1,7 @@
-// The command that `watch` runs for one event. It doesn't outlive the watch.
+// The *handler* is the command that `watch` runs for one event. It doesn't outlive the watch.
 //
-// It stays in lockctl's process group, so the terminal and its keys reach it as they reach any part
-// of a pipeline. Processes that an earlier, finished handler has left behind go on.
+// It stays in lockctl's process group, so it shares the terminal and its signals like any part of a
+// pipeline. Processes that an earlier, finished handler has left behind keep running.
 #pragma once
 
 #include <string>
@@ -10,9 +10,9 @@
 
 namespace holdfast::cli {
 
-// Runs `context.command` with this input, and returns its status as a shell has it. At a signal
-// that ends programs, it ends the handler and all that it has started, and throws Interrupted.
-// If lockctl is killed, a guard process ends them.
+// Runs `context.command` with this input, and returns its exit status as a shell reports it. On a
+// terminating signal, it terminates the handler and its descendants, and throws Interrupted. If
+// lockctl is killed, a guard process terminates them.
 int run_handler(Context& context, const std::string& input);
 
 }  // namespace holdfast::cli

@@ -1,4 +1,4 @@
-// lockctl whoami: the name and groups under which the cell takes this client's calls.
+// lockctl whoami: shows this client's name and groups, as the cell has authenticated them.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 

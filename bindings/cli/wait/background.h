@@ -1,4 +1,4 @@
-// A call that blocks, made on a thread of its own, so that the main thread stays free for signals.
+// Runs a blocking call on its own thread, so that the main thread can handle signals.
 #pragma once
 
 #include <future>
@@ -8,11 +8,11 @@
 
 namespace holdfast::cli {
 
-// The destructor waits for the call. Close its Cell first to cut it short.
+// The destructor waits for the call to return. To cancel the call, close its Cell first.
 template <class Result>
 class Background {
  public:
-  // std::system_error: no thread to be had.
+  // Throws std::system_error if the thread can't be started.
   template <class Call>
   explicit Background(Call call)
       : result_(std::async(std::launch::async, [this, call = std::move(call)] {
@@ -20,9 +20,9 @@ class Background {
           return call();
         })) {}
 
-  // Readable when the call has ended.
+  // Becomes readable when the call has finished.
   int fd() const { return bell_.fd(); }
-  // Waits for the call, and throws what it threw. Call it once.
+  // Waits for the call, and returns its result or rethrows its exception. Call it only once.
   Result get() { return result_.get(); }
 
  private:

@@ -18,7 +18,7 @@ void OutageNotice::look() {
     asked_at_ = Clock::now();
     const auto answer = std::make_shared<std::promise<std::optional<std::string>>>();
     trouble_ = answer->get_future();
-    // The smallest question that only a leader with a majority answers. Any answer will do.
+    // verify is the cheapest request that needs a leader with a majority. Any result will do.
     cell_.verify_async("lockctl", 1, [answer](std::optional<bool>, const Error* error) {
       if (error != nullptr && is_outage(*error)) return answer->set_value(error->what());
       answer->set_value(std::nullopt);

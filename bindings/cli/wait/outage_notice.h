@@ -1,5 +1,5 @@
-// For the verbs that follow events: says when the cell is gone, and when it is back. Without that,
-// an outage looks like a time in which nothing happens.
+// Reports when the cell becomes unavailable and when it recovers, for subcommands that follow
+// events. Otherwise an outage would look like a period without events.
 #pragma once
 
 #include <chrono>
@@ -15,7 +15,7 @@ class OutageNotice {
  public:
   OutageNotice(const Context& context, Cell cell) : context_(context), cell_(std::move(cell)) {}
 
-  // As `stream.next()` of a Watch or an Observer; while nothing comes it keeps an eye on the cell.
+  // Like `stream.next()` of a Watch or an Observer, but checks the cell while no events arrive.
   template <class Stream>
   auto next(Stream& stream) {
     for (;;) {
@@ -33,7 +33,7 @@ class OutageNotice {
 
   const Context& context_;
   Cell cell_;
-  // Of the question that is under way: why no leader answered, or nothing if one did.
+  // The result of the pending check: why no leader responded, or nullopt if one did.
   std::future<std::optional<std::string>> trouble_;
   Clock::time_point asked_at_ = Clock::now();
   std::optional<Clock::time_point> gone_since_;

@@ -10,7 +10,8 @@
 namespace holdfast::cli {
 namespace {
 
-// A daemon inherits the environment too, but it has a session of its own, and nothing waits for it.
+// Whether `pid` is an ancestor in this session. A daemon inherits the environment too, but it has
+// its own session, and the outer run doesn't wait for it.
 bool waits_for_this_process(uint64_t pid) {
   for (auto above = read_process(getppid()); above; above = read_process(above->parent)) {
     if (static_cast<uint64_t>(above->pid) == pid) return above->session == getsid(0);
@@ -24,10 +25,10 @@ void find_outer_run(Cell& cell, const Callback<std::string>& done) {
   const char* const lock = std::getenv("HOLDFAST_LOCK");
   const char* const named = std::getenv("HOLDFAST_LEASE");
   if (lock == nullptr || named == nullptr) return done(std::string(), nullptr);
-  // Another cell may have a lease of that id, so the holder's process decides.
+  // Another cell may have a lease with the same id, so also check the holder's pid.
   cell.describe_async(lock, [lease = std::string(named), done](const std::optional<LockInfo>& info,
                                                                const Error* error) {
-    // An inner job may have another name, which can't read the outer lock.
+    // An inner job may have a different identity, which isn't allowed to read the outer lock.
     if (!info && error->code() != Code::invalid_argument &&
         error->code() != Code::permission_denied) {
       return done(std::nullopt, error);

@@ -1,5 +1,5 @@
-// The `lockctl run` whose command this lockctl is a part of. That run can't end before this one
-// does, so the cell must know of it to see their deadlocks.
+// Finds the enclosing `lockctl run`, whose command started this lockctl. That run can't finish
+// before this one does, so the cell must know about it to detect their deadlocks.
 #pragma once
 
 #include <string>
@@ -8,8 +8,8 @@
 
 namespace holdfast::cli {
 
-// Reports its lease, or an empty text if there is no such run in this cell. Asks the cell only if
-// the environment names one.
+// Passes the outer run's lease to `done`, or an empty string if this cell has no such run. Queries
+// the cell only if the environment names a lock and a lease.
 void find_outer_run(Cell& cell, const Callback<std::string>& done);
 
 }  // namespace holdfast::cli

@@ -1,4 +1,4 @@
-// A revision that the user has typed must be one that the cell has reached.
+// Checks that the cell has reached a revision that the user typed.
 #pragma once
 
 #include <fmt/format.h>
@@ -8,10 +8,10 @@
 
 namespace holdfast::cli {
 
-// A unix time or a date such as 20261226 looks like a revision, and would match nothing for ever.
-// The next revision is allowed: a script goes on there after the last event that it has seen.
+// A unix time or a date such as 20261226 looks like a revision, but would never match anything. The
+// next revision is allowed, because a script resumes there after the last event that it saw.
 inline void require_reached(Cell& cell, EventsQuery query, const char* option, uint64_t revision) {
-  query.after = 0;  // a page that begins in the future names its beginning as the newest revision
+  query.after = 0;  // with a future `after`, the cell would report that as its newest revision
   query.limit = 1;
   const uint64_t newest = cell.events(query).revision;
   if (revision - 1 <= newest) return;

@@ -1,8 +1,8 @@
-// A child process that does a verb's work in lockctl's place, and outlives a `kill -9` of lockctl
-// for long enough to clean up.
+// A child process that does a subcommand's work in lockctl's place, and survives a `kill -9` of
+// lockctl for long enough to clean up.
 //
-// `acquire --lease` needs one. Its place in the queue belongs to a lease that others renew, and
-// only the client that asked can take it out of the queue again.
+// `acquire --lease` needs one: its queued request belongs to a lease that other processes renew,
+// and only the client that made the request can cancel it.
 #pragma once
 
 #include <sys/types.h>
@@ -13,12 +13,12 @@ namespace holdfast::cli {
 
 class StandIn {
  public:
-  // Forks, and returns in the child. The parent passes signals on and ends as the child ends. When
-  // the parent is killed, the child gets SIGTERM. If there is no process to be had, this returns in
-  // lockctl itself. Call it before any thread exists.
+  // Forks, and returns in the child. The parent forwards signals, and exits with the child's
+  // status. If the parent is killed, the child gets SIGTERM. If the fork fails, this returns in
+  // lockctl itself. Call it before starting any thread.
   explicit StandIn(const Inherited& inherited);
 
-  // lockctl was killed, and nobody waits for the result.
+  // Whether lockctl was killed, so that nobody is waiting for the result.
   bool is_orphan() const;
 
  private:

@@ -16,7 +16,7 @@ namespace {
 constexpr milliseconds kSilence{1000};
 constexpr size_t kMaxLines = 6;
 
-// --timeout was typed, and nothing limits the wait.
+// Whether the user may have meant -w: --timeout was given, and nothing limits the wait.
 bool may_mean_wait(const Context& context, const AcquireOptions& options) {
   return context.globals.timeout_was_typed && !options.timeout();
 }
@@ -47,7 +47,7 @@ WaitNotice::~WaitNotice() {
 
 void WaitNotice::run(bool is_read) {
   const milliseconds timeout = context_.globals.timeout;
-  // Under cron each line is a mail, so a --timeout that was meant stays silent through short waits.
+  // Under cron any output causes a mail, so stay silent for at least --timeout.
   milliseconds silence = is_read ? kSilence : std::max(kSilence, timeout);
   std::unique_lock lock(mutex_);
   for (milliseconds waited{0}; !changed_.wait_for(lock, silence, [this] { return over_; });) {
@@ -70,7 +70,7 @@ void WaitNotice::run(bool is_read) {
   }
 }
 
-// Empty: the request is not in a queue yet, or the cell doesn't answer.
+// Returns the notice's lines. Empty: the request isn't queued yet, or the cell doesn't respond.
 std::vector<std::string> WaitNotice::ask(const std::string& lease) try {
   const Why why = cell_.why_lease(lease);
   if (why.blockers.empty()) return {};
@@ -90,7 +90,7 @@ std::vector<std::string> WaitNotice::ask(const std::string& lease) try {
   }
   return lines;
 } catch (const Error&) {
-  return {};  // the wait itself reports a lasting trouble
+  return {};  // the wait itself reports persistent errors
 }
 
 std::string WaitNotice::how_long(const std::string& lease) {

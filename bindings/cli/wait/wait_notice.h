@@ -1,8 +1,8 @@
-// Tells a person why lockctl stands still: after a second of waiting for a lock, who is in the way,
-// what for, and how long it may take. It speaks once, on a terminal or with -v.
+// Explains a wait for a lock after one second: who is blocking it, why, and how long it may take.
+// The notice is printed once, and only on a terminal or with -v.
 //
-// flock's --timeout is our -w. So a wait that outlasts a typed --timeout is reported everywhere.
-// So is a wait without a limit for a cell that commits nothing, or jobs would pile up unnoticed.
+// A wait without a limit is always reported if it exceeds an explicit --timeout, which flock users
+// may mistake for -w. So is one for a cell that commits nothing, or jobs would pile up unnoticed.
 #pragma once
 
 #include <chrono>
@@ -18,10 +18,10 @@ namespace holdfast::cli {
 
 class WaitNotice {
  public:
-  // `lease` gives the lease that waits, or "" while there is none. Another thread calls it.
+  // `lease` returns the waiting lease, or "" while there is none. It is called on another thread.
   WaitNotice(const Context& context, Cell cell, const AcquireOptions& options,
              std::function<std::string()> lease);
-  // The wait is over: nothing is said from now on.
+  // Stops the notice. Nothing is printed afterwards.
   ~WaitNotice();
   WaitNotice(const WaitNotice&) = delete;
   WaitNotice& operator=(const WaitNotice&) = delete;
