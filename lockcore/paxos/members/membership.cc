@@ -47,7 +47,7 @@ Membership::Membership(const Options& options, const base::RecoveredLog& recover
   for (const base::PeerMark& mark : recovered.peers) {
     if (Peer* peer = find(mark.node)) peer->mark = peer->stored_mark = mark;
   }
-  doubt_new_addresses(recovered.config);
+  distrust_new_addresses(recovered.config);
   // Store the configuration again: an older release's copy may not protect the removed ids.
   if (base::may_lose_removed_ids(config_)) stored_version_ = {};
 }
@@ -75,13 +75,13 @@ void Membership::set_config(base::Config config) {
   }
   peers_ = std::move(next);
   ++peers_version_;
-  doubt_new_addresses(before);
+  distrust_new_addresses(before);
 }
 
 // Keeps answered_at() from returning an address that only a configuration change claims, and at
 // which the member has never responded. The result is stored in log.db with the configuration.
 // After a restart before that write, it is derived again from log.db's previous configuration.
-void Membership::doubt_new_addresses(const base::Config& before) {
+void Membership::distrust_new_addresses(const base::Config& before) {
   if (config_.version <= base::ConfigVersion{1}) return;
   for (Peer& peer : peers_) {
     if (peer.stranger || peer.mark.answered_at) continue;

@@ -68,7 +68,7 @@ class Membership {
   Presence presence(base::NodeId peer, base::Instant now) const;
 
  private:
-  void doubt_new_addresses(const base::Config& before);
+  void distrust_new_addresses(const base::Config& before);
 
   base::NodeId self_;
   base::FeatureLevel level_;  // of this build

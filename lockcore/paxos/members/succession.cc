@@ -26,7 +26,7 @@ bool is_related(const base::Config& ours, const Hello& peer) {
 // Whether `peer` has replaced `member`: it has the member's data directory or last known address.
 // Counter-example to trusting the configured address: a test restore runs on a spare machine, which
 // the operator names in `member add` or `member update`. Every node would connect to it, and exit.
-bool has_taken_place(const Membership& members, const base::Member& member, const Hello& peer) {
+bool has_replaced_member(const Membership& members, const base::Member& member, const Hello& peer) {
   if (HF_MUTANT(any_address_ends_a_cell)) return true;
   if (member.incarnation && member.incarnation == peer.incarnation) return true;  // force-new-cell
   return !peer.dialled.empty() && peer.dialled == members.answered_at(member.id);
@@ -42,7 +42,8 @@ std::optional<std::string> check_succession(const Membership& members, base::Nod
   const bool never_voted = !peer.promised && peer.config_version.value == 1;
   if (never_voted && !HF_MUTANT(heir_before_it_led)) return std::nullopt;
   const base::Member* dialled = ours.find(member);
-  if (dialled == nullptr || !is_related(ours, peer) || !has_taken_place(members, *dialled, peer)) {
+  if (dialled == nullptr || !is_related(ours, peer) ||
+      !has_replaced_member(members, *dialled, peer)) {
     return std::nullopt;
   }
   return fmt::format(
