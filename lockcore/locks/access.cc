@@ -17,7 +17,7 @@ using base::Right;
 namespace {
 
 // Checks a command against the access rules. Each Needs::kOwnCheck command has a check() overload.
-struct Gate {
+struct AccessCheck {
   const Rights caller;
   const RuleTable& rules;
   const LeaseTable& leases;
@@ -166,9 +166,9 @@ Refusal LockTable::State::refuse_caller(const Command& command) const {
     if (auto refusal = refuse_expired_stranger(command)) return refusal;
   }
   if (!meta.rules_enabled || traits.sender == Sender::kCell) return std::nullopt;
-  const Gate gate{rights_of(command.by), rules, leases, claims};
-  if (auto ban = gate.caller.refuse_banned()) return ban;
-  return std::visit(gate, command.body);
+  const AccessCheck access{rights_of(command.by), rules, leases, claims};
+  if (auto ban = access.caller.refuse_banned()) return ban;
+  return std::visit(access, command.body);
 }
 
 // A11: this applies even if access control is disabled, and whatever permissions the caller has.
