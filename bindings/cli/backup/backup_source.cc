@@ -88,7 +88,8 @@ void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, Back
 }
 
 // Replaces the temporary copy's path with the original's.
-std::string said_of(std::string text, const std::string& copy, const std::string& original) {
+std::string with_original_path(std::string text, const std::string& copy,
+                               const std::string& original) {
   for (size_t at = 0; (at = text.find(copy, at)) != text.npos; at += original.size()) {
     text.replace(at, copy.size(), original);
   }
@@ -120,7 +121,7 @@ std::string read_directory(const std::string& dir, const std::string& record, Sc
     apply_log(dir, *log, scratch, source);
   } catch (const store::StoreError& error) {
     if (error.kind == StoreKind::kIo || error.kind == StoreKind::kFull) throw;
-    return said_of(error.problem, scratch.dir(), dir);
+    return with_original_path(error.problem, scratch.dir(), dir);
   }
   return files.is_held(dir) ? running : "";
 }
