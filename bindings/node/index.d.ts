@@ -3,55 +3,55 @@
 /// <reference lib="es2018.asynciterable" />
 
 /**
- * HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with several addresses means
- * all of them. With the item cell:ID, no other cell is used.
+ * Nodes or a load balancer, as HOST:PORT, URLs or unix:PATH. All addresses of a host name are used.
+ * An entry cell:ID pins the cell.
  */
 export type Endpoints = string | readonly string[];
 
-/** Such as `console`, or a logger of pino or winston. */
+/** Receives warnings. For example `console`, or a pino or winston logger. */
 export type Logger = { warn(message: string): unknown } | ((message: string) => unknown);
 
-/** The environment fills the fields that are left out. An unknown field gets a warning. */
+/** Omitted fields default to environment variables. An unknown field causes a warning. */
 export interface Config {
   /** The default is HOLDFAST_ENDPOINTS. */
   endpoints?: Endpoints;
   /** Another name for `endpoints`. */
   endpoint?: Endpoints;
   /**
-   * PEM, or the path of a PEM file, which is read again when it is renewed. The default is
+   * The CA certificate, as PEM or a PEM file's path. A changed file is reloaded. The default is
    * HOLDFAST_CACERT. With `ca` or `cert`, HOST:PORT means HTTPS.
    */
   ca?: string | Uint8Array;
   /** Another name for `ca`. */
   cacert?: string | Uint8Array;
-  /** As `ca`. The default is HOLDFAST_CERT. */
+  /** The client's certificate, in the same forms as `ca`. The default is HOLDFAST_CERT. */
   cert?: string | Uint8Array;
-  /** As `ca`. The default is HOLDFAST_KEY. */
+  /** The client's private key, in the same forms as `ca`. The default is HOLDFAST_KEY. */
   key?: string | Uint8Array;
-  /** Gets overdue renewals, losses and warnings. The default is `console`. */
+  /** Receives warnings, as about overdue renewals and lost locks. The default is `console`. */
   logger?: Logger;
 }
 
 export interface LockOptions {
-  /** How long the lock outlives a holder that dies: 500 ms to a day, by default 10 s. */
+  /** How long the lock outlives a crashed holder: 500 ms to 24 h, by default 10 s. */
   ttlMs?: number;
-  /** Ends the wait at once, with the signal's reason. The grant doesn't depend on it. */
+  /** Cancels the wait, which rejects with the signal's reason. It doesn't affect a grant. */
   signal?: AbortSignal;
-  /** After so long `tryLock` gives null, and `lock` rejects with the code `timeout`. */
+  /** After this time `tryLock` resolves to null, and `lock` rejects with the code `timeout`. */
   timeoutMs?: number;
-  /** Holds every name together with other shared holders. */
+  /** Acquires all the locks in shared mode, which admits other shared holders. */
   shared?: boolean;
-  /** Further locks for the same request: it gets all of them, or none. */
+  /** Additional locks to acquire in the same request: either all are granted, or none. */
   names?: readonly string[];
-  /** Makes the first name a semaphore with so many permits. Further names stay locks. */
+  /** Makes the first name a semaphore with this capacity. Other names remain locks. */
   capacity?: number;
-  /** How many permits to take, by default one. */
+  /** How many permits of a semaphore to acquire. The default is one. */
   permits?: number;
-  /** Tells those who wait what the lock is held for. */
+  /** The reason for holding the lock, which other clients can see. */
   reason?: string;
-  /** The lock stays taken for so long after its grant, even after a release or a crash. */
+  /** Keeps the lock held for this long after the grant, even after a release or crash. */
   minHoldMs?: number;
-  /** So long after its grant the lock is lost, and the client releases it. 0 is no limit. */
+  /** Limits how long the lock is held. It then counts as lost, and is released. 0 is no limit. */
   maxHoldMs?: number;
 }
 
@@ -64,13 +64,13 @@ export interface ReadOptions {
   signal?: AbortSignal;
 }
 
-/** A process, as it describes itself. */
+/** The process that holds a lock. The cell verifies only `name`. */
 export interface Owner {
   readonly host: string;
   readonly pid: number;
   readonly program: string;
   readonly user: string;
-  /** The name that a certificate or a unix user has proven, or "". */
+  /** The identity authenticated by a certificate or a unix socket, or "". */
   readonly name: string;
 }
 
@@ -83,7 +83,7 @@ export interface Holder {
 export interface LockInfo {
   /** Empty if nobody holds the lock. */
   readonly holders: readonly Holder[];
-  /** How many wait for it. */
+  /** The number of waiters. */
   readonly waiters: number;
 }
 
@@ -115,48 +115,49 @@ type Disposal = SymbolConstructor extends { readonly asyncDispose: infer Key }
   ? { [key in Key & symbol]: () => Promise<void> } : {};
 
 /**
- * One hold of a lock, or of several that were taken together. `await using` releases it, and throws
+ * A held lock, or several that were acquired together. `await using` releases it, and throws
  * `leaseLost` if the lock was lost, unless the program has already called `release()`.
  */
 export interface Grant extends Disposal {
-  /** The fencing token of the first name. Give it to what you write to. */
+  /** The first lock's fencing token. Send it with every write that the lock guards. */
   readonly token: bigint;
-  /** The token of each name. */
+  /** The fencing token of each lock, by name. */
   readonly tokens: ReadonlyMap<string, bigint>;
-  /** Which permits of a semaphore this grant has. They count from 0. */
+  /** The numbers of the semaphore permits that this grant holds, from 0. */
   readonly permitNumbers: readonly number[];
-  /** True while the lock is certainly held. It needs no network, and false is final. */
+  /** True while the lock is certainly held. It sends no request. Once false, it stays false. */
   readonly held: boolean;
-  /** Aborts when the hold ends. Its reason has the code `leaseLost` or `released`. */
+  /** Aborts when the lock is lost or released, with the code `leaseLost` or `released`. */
   readonly signal: AbortSignal;
   /**
-   * Rejects with `leaseLost` if the lock was lost before. Rejects with `unavailable` if the cell
-   * doesn't answer within 10 s; the client then goes on trying. Further calls give the same.
+   * Releases the lock. Rejects with `leaseLost` if it was already lost. If the cell doesn't respond
+   * within 10 s, it rejects with `unavailable`, and the client keeps retrying. Later calls report
+   * the same result.
    */
   release(): Promise<void>;
 }
 
 /**
- * Share one. Each hold has a session to itself, so tasks exclude each other as machines do.
- * `await using` closes it.
+ * Acquires locks from one cell. Create one and share it. Each grant has its own session, so two
+ * tasks exclude each other just as two machines do. `await using` closes it.
  */
 export interface Client extends Disposal {
-  /** Waits for the lock. Rejects with `unavailable` if the cell opens no session for 30 s. */
+  /** Waits for the lock. Rejects with `unavailable` if it can't open a session for 30 s. */
   lock(name: string, options?: LockOptions): Promise<Grant>;
-  /** Gives null if the lock is taken, or still is after `timeoutMs`. */
+  /** Resolves to null if the lock is held. With `timeoutMs`, it first waits for that long. */
   tryLock(name: string, options?: LockOptions): Promise<Grant | null>;
   /** Runs `work` under the lock. Rejects if the lock was lost before `work` ended. */
   withLock<T>(name: string, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
   withLock<T>(
     name: string, options: LockOptions, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
-  /** Tells who holds the lock. Rejects with `unavailable` if the cell is silent for 30 s. */
+  /** Reads the holders and waiters. Rejects with `unavailable` after 30 s without a response. */
   describe(name: string, options?: ReadOptions): Promise<LockInfo>;
   /**
    * Waits until elected, as `lock` waits, and publishes `value`. Releasing the grant resigns, and
    * its signal aborts when the leadership is lost.
    */
   campaign(name: string, value: string, options?: CampaignOptions): Promise<Grant>;
-  /** Gives null if there is no leader. Rejects with `unavailable` after 30 s without a response. */
+  /** Reads the leader, or null. Rejects with `unavailable` after 30 s without a response. */
   leader(name: string, options?: ReadOptions): Promise<Leader | null>;
   /**
    * Yields the current state, and then each change of the token or the value. It may skip a
@@ -165,13 +166,16 @@ export interface Client extends Disposal {
    * It logs one warning after 30 s without a response.
    */
   observe(name: string, options?: ReadOptions): Observer;
-  /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
+  /**
+   * Cancels all waits and observers, and releases all locks. It waits up to 10 s for the cell. Any
+   * sessions that are still open then expire.
+   */
   close(): Promise<void>;
 }
 
 /**
- * Checks the configuration. It sends nothing: the first lock does. Renewals and other background
- * work run in the AsyncLocalStorage context of this call.
+ * Validates the configuration and returns a client. It sends no request. Renewals and other
+ * background work run in the AsyncLocalStorage context of this call.
  */
 export function connect(config?: Config | Endpoints): Client;
 
@@ -201,16 +205,16 @@ export class HoldfastError extends Error {
   readonly cause?: unknown;
 }
 
-/** A lease that renews itself, and the layer below Client. It makes its changes in turn. */
+/** An automatically renewed lease, and the layer below Client. It runs one call at a time. */
 export class Session {
   private constructor();
   static open(nodes: readonly string[], ttlMs?: number): Promise<Session>;
   /** Resolves to the token, or to null after `timeoutMs`. */
   acquire(name: string, timeoutMs?: number): Promise<string | null>;
-  /** Ask before each step of the work, and give the token to what you write to. */
+  /** True while the lock is certainly held. Call it before each step, and fence every write. */
   holds(token: string): boolean;
   release(name: string, token: string): Promise<void>;
-  /** If no node answers within 10 s, the lease expires by itself. */
+  /** Closes the session. If no node responds within 10 s, the lease is left to expire. */
   close(): Promise<void>;
 }
 
