@@ -35,7 +35,7 @@ void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, A
   if (const auto session = living(slot)) return then(session, nullptr);
   const base::Instant now = rpc::boottime_now();
   slot.parked.push_back({wait, std::move(asks), std::move(then), now});
-  // A non-blocking acquire times out just after its open would, whose error is more informative.
+  // For a non-blocking acquire, let the open time out first, because its error says more.
   const base::Duration least = wait->tries ? request_timeout_ + kRetryPause : kLeastTimeToOpen;
   time_out_at(std::max(wait->until, now + least), wait);
   open(ttl_ms);
@@ -86,7 +86,7 @@ void CellSessions::let_go(client::SessionId session) {
   close(leases_.extract(found).mapped());
 }
 
-// Retries until the cell responds. If the core switches cells, it fails the call unsent.
+// Retries until the cell responds, or the core switches to a cell where the lease ID is invalid.
 void CellSessions::close(const Lease& lease) {
   if (cell_.engine->core().router().cell_id() != lease.cell) return;
   auto begin = [id = lease.id](Core& core, Ref ref, base::Instant now, Effects& fx) {
@@ -106,8 +106,8 @@ void CellSessions::open(uint64_t ttl_ms) {
   Slot& slot = slots_.at(ttl_ms);
   if (slot.parked.empty() || std::exchange(slot.is_opening, true)) return;
   const Parked& first = slot.parked.front();
-  // Each wait has its own timer, but the open continues after they time out. Otherwise, with slow
-  // disks, a program that polls would restart the open each time, and never get its lock.
+  // The open continues after its waits have timed out. Otherwise, if the cell's disks are slow, a
+  // program that polls with a short timeout would restart the open each time, and never finish it.
   cell_.engine->set_on_exit([weak = cell_.weak_from_this()] {
     if (const auto cell = weak.lock()) cell->sessions.on_exit();
   });
@@ -118,7 +118,7 @@ void CellSessions::open(uint64_t ttl_ms) {
   };
   cell_.start(std::move(begin), [weak = cell_.weak_from_this(), ttl_ms](Outcome&& outcome) {
     const auto cell = weak.lock();
-    if (cell == nullptr) return;  // a wait keeps its cell alive, so none is left
+    if (cell == nullptr) return;  // no wait is left, since each keeps its cell alive
     if (const auto* opened = std::get_if<client::Opened>(&outcome)) {
       return cell->sessions.on_opened(ttl_ms, *opened);
     }
@@ -148,7 +148,7 @@ void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
     if (!is_outage || each.wait->is_cancelled) {
       fail(*each.wait, failure);
     } else if (each.wait->tries || (!has_opened_ && each.wait->until == base::kNever)) {
-      // A wait that joined this attempt late may use the rest of its timeout for the next attempt.
+      // The wait may have joined this open late, so let it use its remaining time for a retry.
       fail_at(each.since + request_timeout_, each.wait, failure);
     }
   }
@@ -190,7 +190,7 @@ bool CellSessions::fail(const Wait& wait, const Failure& failure) {
   return true;
 }
 
-// If the pipelined acquire is still unsent, only it is cancelled, and the open continues.
+// If no wait is left, cancels the pipelined acquire, and the open too if that acquire was sent.
 void CellSessions::cancel_if_unwanted(const Slot& slot) {
   if (!slot.parked.empty() || !slot.is_opening) return;
   cell_.engine->with_core([ahead = slot.ahead](Core& core, base::Instant now, Effects& fx) {
@@ -198,7 +198,7 @@ void CellSessions::cancel_if_unwanted(const Slot& slot) {
   });
 }
 
-// An open that has outlived its waits may have acquired a lock that is not released yet.
+// Cancels or closes the sessions that no wait uses, since their pipelined acquires may hold locks.
 void CellSessions::on_exit() {
   for (const auto& [ttl_ms, slot] : slots_) {
     cancel_if_unwanted(slot);

@@ -5,9 +5,9 @@
 // holds a lock: a grant is lost with its session. Everything runs on the engine's thread.
 //
 // A lost lease is closed once the program has released all of its grants. Otherwise, after an
-// outage, its holds and waits would block other clients for another TTL. That is unsafe for
-// sessions in general (see leasing::lose), but these have no lock-delay, no minimum hold, and no
-// secret that the program knows.
+// outage, its holds and waits would block other clients for another TTL. Closing a lost lease is
+// unsafe in general (see leasing::lose), but an implicit session has no lock-delay, no minimum
+// hold, and no secret that the program could share.
 #pragma once
 
 #include <functional>
@@ -33,7 +33,7 @@ class CellSessions {
   void provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, client::AcquireCall asks,
                Then then);
   bool cancel(const Wait& wait);  // returns false if `wait` isn't waiting for a session
-  // These count the program's grants in a session. They ignore explicitly opened sessions.
+  // retain() and let_go() count the program's grants in an implicit session, and ignore others.
   void retain(client::SessionId session);
   void let_go(client::SessionId session);
 
