@@ -21,7 +21,7 @@ void set_timeout(CoreState& s, Op& op, const std::optional<base::Duration>& time
   if (op.wait && timeout) {
     if (timeout->ns < base::kNever.ns - s.now.ns) s.calls.set_deadline(op, s.now + *timeout);
   } else if (!op.wait || op.session == 0) {
-    // A session's waits end when it is lost. A bare lease has no known deadline, so use a timeout.
+    // An outage ends a session's waits, but not a bare lease's. So those time out unless sent.
     s.calls.set_deadline(op, s.timeout());
     op.deadline_until_sent = op.wait;
   }
@@ -139,8 +139,9 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
   return op->id;
 }
 
-// If the open fails, closing the lease also undoes the acquire. Don't pipeline with a minimum hold,
-// which survives the close, or with a long lease, which keeps the lock if the cancel is lost.
+// If the open is abandoned, cancelling it or closing the lease undoes the acquire. So don't
+// pipeline with a minimum hold, which survives the close, or with a long lease, which would keep
+// the lock for long if the cancel were lost.
 CallId ask_ahead(CoreState& s, Op& open, AcquireCall call) {
   const auto& lease = open.body<locks::OpenLease>();
   const bool is_long = lease.ttl_ms + lease.lock_delay_ms > kLongestAheadMs;
@@ -287,8 +288,8 @@ void on_cancel_answer(CoreState& s, Op& cancel, locks::Answer& answer, Effects& 
   end_given_up(s, *op, fx);
 }
 
-// The caller is completed only when all locks of the late grant are released, so pass it on to any
-// remaining release. They can finish in any order, because a limit may have forced one to retry.
+// The caller must wait until all locks of the late grant are released, so move it to a release that
+// is still pending. Releases can finish in any order, because the cell may make one retry.
 void on_given_back(CoreState& s, Op& op, Effects& fx) {
   s.calls.for_each([&](Op& other) {
     if (op.ref == 0 || &other == &op || other.kind != OpKind::kRelease) return;

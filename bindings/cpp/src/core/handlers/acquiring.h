@@ -8,7 +8,7 @@
 
 namespace holdfast::client::acquiring {
 
-// Both return the op's ID, or 0 if they have rejected the call.
+// acquire() and convert() return the op's ID, or 0 if they have rejected the call.
 CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx);
 CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx);
 // Pipelines a session's first acquire with its open. A later acquire() call takes over the op.
@@ -20,7 +20,7 @@ void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx);
 void on_grant_checked(CoreState& s, Op& op, const Response& response, Effects& fx);
 void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx);
 
-// Also cancels a read, which completes at once without contacting the cell.
+// Cancels an acquire, a conversion or a read. A read completes at once, without asking the cell.
 void cancel(CoreState& s, Op& op, Effects& fx);
 // Submits a CancelWait for an op that has been sent and is not already being cancelled.
 void give_up(CoreState& s, Op& op, GivenUp why);

@@ -14,7 +14,7 @@ std::optional<Failure> refuse_adoption(CoreState& s, const AdoptCall& call) {
     is_adopting |= adoption != nullptr && op.ref != 0 && adoption->lease.lease == call.lease;
   });
   if (is_adopting) return Failure{Code::conflict, "this process is already adopting the lease"};
-  // Check the secret here, so that an adoption that must fail doesn't end this process's session.
+  // adopt() ends this process's sessions for the lease, so reject a wrong secret before that.
   bool is_wrong = false;
   s.sessions.for_each_alive([&](const Session& session) {
     is_wrong |= session.lease == call.lease && session.secret != call.secret;
@@ -68,14 +68,14 @@ void on_time_left(CoreState& s, Op& op, base::Duration left, Effects& fx) {
 void on_renewed(CoreState& s, Op& op, base::Instant sent, Effects& fx) {
   const Adoption& adoption = *op.find<Adoption>();
   Session& session = s.sessions.add(adoption.lease, sent, adoption.renew_by_hand, s.now);
-  s.sessions.renew_by_hand(session, false, s.now);  // the program has no session to renew yet
+  s.sessions.renew_by_hand(session, false, s.now);  // the program can't call renew() yet
   pass_on(s, op, s.make(OpKind::kAdopted, 0, session.id, adoption.usable_from), fx);
 }
 
 void on_usable(CoreState& s, Op& op, Effects& fx) {
   const Adoption& adoption = *op.find<Adoption>();
   Session* session = s.sessions.find_alive(op.session);
-  // No on_lost callback is set yet, so the caller would never learn that the session has expired.
+  // Fail instead of returning an expired session: it has no on_lost callback yet to report that.
   if (session == nullptr || session->deadline <= s.now) {
     return s.conclude(
         op, Failure{Code::lease_lost, "can't take over the lease: it expired or was closed"}, fx);

@@ -54,7 +54,7 @@ Op* CoreState::first_of(Op& op) {
   return opening != nullptr ? calls.find(opening->first) : nullptr;
 }
 
-// Under a bare lease the caller retries releases itself, except for a grant that it never received.
+// Under a bare lease, a release is owed only for a late grant, which the caller never received.
 bool is_owed(const Op& op) {
   if (HF_MUTANT(unsent_release_dropped)) return false;
   if (const auto* cancel = std::get_if<Cancelling>(&op.context)) return cancel->wait == 0;

@@ -18,9 +18,9 @@ Failure out_of_time(const CoreState& s, const Op& op) {
   if (auto refusal = s.router.refusal(); refusal && !may_happen) return std::move(*refusal);
   std::string unknown = may_happen ? "; the outcome is unknown" : "";
   if (may_happen && is_admin) unknown += ": the change may still take effect";
-  // Blame the leader if one is known: an unsent op is then queued behind an unanswered one. During
-  // a large transfer, an unresponsive leader is more likely slow than dead, so it still counts as
-  // the leader until its connection is overdue.
+  // If a leader is known, the error names it, even for an unsent op, which is then queued behind an
+  // unanswered one. During a large transfer, an unresponsive leader is more likely slow than dead,
+  // so it still counts as the leader until its connection is overdue.
   const KnownNode* node = s.router.presumed_node();
   const bool is_in_time = node != nullptr && s.router.node_of(node->connection).has_value();
   const bool is_transfer =
@@ -69,7 +69,7 @@ void on_deadline(CoreState& s, Op& op, Effects& fx) {
   if (op.find<Ahead>()) return acquiring::give_up_first(s, *s.sessions.find(op.session), fx);
   if (op.may_queue()) return on_wait_over(s, op, fx);
   if (op.ref != 0 && is_owed(op)) {
-    // A release never times out: its lease is still being renewed, so the lock would stay held.
+    // Keep retrying after the caller's timeout: the lease is renewed, so the lock would stay held.
     if (op.kind == OpKind::kRelease) return go_on_alone(s, op, base::kNever, fx);
     return go_on_alone(s, op, leasing::surely_over(s, s.sessions.find(op.session)->ttl), fx);
   }

@@ -42,7 +42,7 @@ base::Duration ttl_counted_by(const Opening& opening) {
   return counted_ttl(opening.lease.ttl_ms, opening.keep && opening.lease.drop_on_disconnect);
 }
 
-// Moves the pipelined acquire to the session. It times out unless the caller takes it over at once.
+// Moves the pipelined acquire to the session. It is cancelled unless acquire() claims it at once.
 void pass_on_first(CoreState& s, Opening& opening, Session& session) {
   Op* first = s.calls.find(opening.first);
   if (first == nullptr || first->attempts == 0) return;  // it is finished along with the open
@@ -90,9 +90,9 @@ Op& open(CoreState& s, Ref ref, OpenCall call) {
   return op;
 }
 
-// G11: extend a slow open, because a new one would be just as slow. The first extension requires a
-// leader, so that a leaderless cell fails as quickly as in any other call. Later extensions
-// tolerate one timeout without a leader, so that the open survives a failover.
+// G11: extend a slow open's deadline, because a new open would be just as slow. The first extension
+// requires a leader, so that a leaderless cell fails an open as quickly as any other call. Later
+// extensions tolerate one timeout without a leader, so that the open survives a failover.
 bool prolong_open(CoreState& s, Op& op) {
   Opening& opening = *op.find<Opening>();
   const bool has_leader = s.router.leader() != 0;
@@ -103,8 +103,8 @@ bool prolong_open(CoreState& s, Op& op) {
   return true;
 }
 
-// If the response still arrives, the core closes the lease. But the program may have exited by
-// then, and a pipelined acquire would keep its lock for a TTL. So the open is cancelled at once.
+// If the open's response arrives later, the core closes the lease. But the program may exit first,
+// and a pipelined acquire would then keep its lock for a TTL. So such an open is cancelled at once.
 void give_up_open(CoreState& s, Op& op, Failure why, Effects& fx) {
   complete(op, std::move(why), fx);
   if (op.kind == OpKind::kRenew) return give_up_opened(s, op, fx);
@@ -182,7 +182,7 @@ void detach(CoreState& s, SessionId id, Effects& fx) {
 void lose(CoreState& s, SessionId id, Failure why, Effects& fx) {
   Session* session = s.sessions.find_alive(id);
   if (session == nullptr) return;
-  // Past the deadline, the cause is whatever kept the renewals from succeeding.
+  // If the session's deadline has passed, add to the message why its renewals failed.
   if (session->deadline <= s.now) {
     why.message = with_cause(std::move(why.message), s.causes.of_late_renewal(*session, s.now));
   }

@@ -12,8 +12,8 @@ void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& f
 void on_first_renewal(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,
                       Effects& fx);
 void give_up_opened(CoreState& s, Op& op, Effects& fx);
-// Both require an op with an Opening and a caller. prolong_open() returns true if it has extended
-// the op's deadline.
+// prolong_open() and give_up_open() require an op with an Opening and a caller. prolong_open()
+// returns true if it has extended the op's deadline.
 bool prolong_open(CoreState& s, Op& op);
 void give_up_open(CoreState& s, Op& op, Failure why, Effects& fx);
 void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx);

@@ -38,7 +38,7 @@ void release_converted(CoreState& s, Effects& fx) {
   if (!releases.empty()) s.waits.submit_settled();
 }
 
-// G12: if the session rides out outages, wait longer, so the caller learns if it held the lock.
+// G12: if the session rides out outages, so does the release, which reports if the lock was lost.
 Op& submit(CoreState& s, Ref ref, SessionId id, locks::Release body) {
   const Session* session = s.sessions.find(id);
   const bool rides_out = session != nullptr && session->ride_out.ns > 0;
@@ -61,7 +61,7 @@ void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   // or adopted, in which case the lock is still held.
   const bool is_adopted = detail_of(error, "adopted").has_value();
   if (is_lease_over && s.now < session->deadline && !is_adopted) return s.conclude(op, Done{}, fx);
-  // The core releases each grant only once, so the lock was lost before this release.
+  // The hold is gone, and the core never releases a grant twice, so the lock must have been lost.
   const auto& release = op.body<locks::Release>();
   if (is_lease_over) return s.conclude(op, lock_lost(release.lock, error.message), fx);
   if (!op.is_of_lost_hold)

@@ -49,8 +49,8 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   if (was_suspended && !s.holds.all_stand(session.id, counts) && !HF_MUTANT(resumed_unchecked)) {
     return check();
   }
-  // L7: a forced release has already started the lock-delay, and the check may never get a
-  // response. So the renewal counts only after the check.
+  // L7: if a hold was released by force, its lock-delay is already running, so its deadline must
+  // not be extended. The renewal therefore counts only after the holds have been checked.
   if (!was_suspended && session.may_have_lock_delay && !open.doubts.empty() &&
       !HF_MUTANT(doubted_hold_renewed)) {
     open.renewal = sent;
@@ -68,8 +68,8 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   check();
 }
 
-// Applies a deferred renewal once the lease's list of holds has arrived. A truncated list is
-// enough, because checking each omitted hold could take longer than the lease has left.
+// Counts a renewal that extend() deferred, once the lease's list of holds has arrived. It does so
+// even if the list is truncated: checking each omitted hold could outlast the lease.
 void extend_checked(CoreState& s, const Check& check, const LeaseInfo& lease, Effects& fx) {
   const Doubt& first = check.doubts.front();
   Session* session = s.sessions.find_alive(first.hold->session());
@@ -103,14 +103,14 @@ void renew_due(CoreState& s, Effects& fx) {
     Sessions::Batch batch = s.sessions.take_due(s.now);
     const auto patience = std::clamp(batch.least_ttl / kPatienceParts, kMinPatience, kPatience);
     const auto send = [&](Sessions::Batch sent, ConnectionId connection) {
-      // Keep the op for the longest TTL, because until then its connection may still save a lease.
+      // Wait for the response as long as the longest TTL, because until then it may save a lease.
       Op& op = s.make(OpKind::kRenew, 0, 0, s.now + s.sessions.longest_ttl());
       op.request = RenewRequest{std::move(sent.leases), s.numbers.client()};
       op.context = Renewal{std::move(sent.sessions)};
       s.outbox.transmit(op, connection, patience, s.now, fx);
     };
-    // Either connection may have died silently. So also renew on the leader's connection if the
-    // lifeline is late, and on a kept lifeline.
+    // Any connection may have died silently. So also renew on the leader's main connection if the
+    // lifeline is late, and on an overdue lifeline that was kept open.
     const ConnectionId leader = s.router.presumed_leader();
     if (leader != 0 && s.lifeline.is_late(patience, s.now)) send(batch, leader);
     if (s.lifeline.kept() != 0) send(batch, s.lifeline.kept());

@@ -18,7 +18,7 @@ void on_lost(CoreState& s, const Session& session, const Failure& why, Effects& 
 // -- nodes ----------------------------------------------------------------------------------------
 // Call this when the connection to the leader has changed.
 void on_leader(CoreState& s, Effects& fx);
-// Call these two before passing the event to the router.
+// Call on_connected() and on_disconnected() before passing the event to the router.
 void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx);
 void on_disconnected(CoreState& s, ConnectionId connection, const std::string& why, Effects& fx);
 // A request has failed, and the core will retry it.

@@ -40,7 +40,7 @@ bool came_through_log(const base::Error& refusal) {
 
 // Fails the op without a retry. If it is a cancel, the wait that it cancels fails too.
 void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
-  // The cell doesn't support SetLeaseTtl. Only a first attempt is certain to have had no effect.
+  // If SetLeaseTtl is unsupported, undo the TTL change, unless an earlier attempt may have worked.
   if (op.kind == OpKind::kSetTtl && why.code == Code::unsupported && op.attempts == 1) {
     s.sessions.end_ttl_change(*s.sessions.find(op.session), op.id, /*is_applied=*/false, s.now);
   }
@@ -51,7 +51,7 @@ void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (op.kind == OpKind::kRenew && op.ref == 0) {
     renewing::on_unanswered(s, op, s.now + kRefusedPause);
   }
-  // Cancel the acquire: every later check would be denied too, and its other locks would stay held.
+  // A grant that may not be checked can never be returned. Cancel its acquire to release its locks.
   if (const GrantCheck* check = op.find<GrantCheck>();
       check && why.code == Code::permission_denied) {
     Op* acquire = s.calls.find(check->acquire);
@@ -65,8 +65,8 @@ void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (wait != nullptr) s.conclude(*wait, why, fx);
 }
 
-// One attempt of an acquire or conversion has failed, but the cell may have applied another. A
-// cancel finds out, and the caller still gets the grant if there is one.
+// One attempt of an acquire or conversion has failed, but the cell may have applied another
+// attempt. Cancel the op to learn its outcome. If it was granted, the caller still gets the grant.
 void doubt_wait(CoreState& s, Op& op, const Failure& why) {
   if (!op.is_given_up()) acquiring::give_up(s, op, {why, /*is_wanted=*/true});
 }
@@ -102,8 +102,8 @@ void on_final_error(CoreState& s, Op& op, const base::Error& error, Effects& fx)
   fail(s, op, to_failure(error), fx);
 }
 
-// G7: a rejection that didn't go through the log is final only if there was just one attempt. With
-// two, one may be rejected while the other is being committed.
+// G7: a rejection that didn't go through the log is final only if there was just one attempt. After
+// a retry, one attempt may be rejected while another is being committed.
 void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   switch (op.kind) {
     case OpKind::kAcquire:
@@ -125,8 +125,8 @@ void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   on_final_error(s, op, error, fx);
 }
 
-// G7: whether the op's ticket lapsed unused when its leader changed. That is certain if it is too
-// early for the client's record to have expired.
+// G7: whether the op's client ID was never registered, because the leader that issued its ticket
+// was replaced first. That is certain if it is too early for a registration to have expired.
 bool was_never_registered(const Op& op, const base::Error& unknown_client) {
   const std::optional<uint64_t> cell_time_ms = number_in(unknown_client, "cellTimeMs");
   return cell_time_ms && *cell_time_ms <= op.kept_until_ms;
@@ -159,7 +159,7 @@ void on_unknown_client(CoreState& s, Op& op, const base::Error& error, Effects& 
 void on_error(CoreState& s, Op& op, const base::Error& error, ConnectionId from, Effects& fx) {
   if (error.code == ErrorCode::kNotLeader) {
     s.router.on_not_leader(from, error, s.now, fx);
-    // That node has no leader to ask. So the read goes to the next leader itself.
+    // The node couldn't serve the read without a leader, so send the retry to the next leader.
     if (op.kind == OpKind::kReadAnywhere) s.calls.change_kind(op, OpKind::kRead);
     sending::requeue(s, op, fx);
   } else if (error.code == ErrorCode::kUnavailable) {

@@ -101,8 +101,8 @@ void send_queued(CoreState& s, Effects& fx) {
   const ConnectionId leader = s.router.leader();
   if (leader != 0 && s.outbox.turn_to(leader) && !HF_MUTANT(left_with_the_former)) {
     reporting::on_leader(s, fx);
-    // G11: the same node may have two addresses. If so, keep the renewals that are in flight, whose
-    // responses may be about to arrive.
+    // G11: the new connection may lead to the same leader at another address. If so, don't abandon
+    // the renewals in flight on the old connection, whose responses may be about to arrive.
     const bool is_same_node = !s.outbox.turn_to_node(s.router.presumed_node()->id);
     requeue_in_flight(s, fx, [&](const Op& op) {
       const bool stays = is_same_node && op.kind == OpKind::kRenew;
