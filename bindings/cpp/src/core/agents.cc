@@ -52,7 +52,7 @@ void Agents::remove(const Claimant& claimant) {
   by_number_.extract({claimant.session, claimant.at_cell.value, claimant.owner.value});
 }
 
-// Other processes may acquire under the same bare lease, so a counter's IDs could collide.
+// Under a bare lease the ID is random, because other processes' counters could produce the same ID.
 base::HolderId Agents::next_holder(bool is_of_session) {
   return {is_of_session ? ++last_holder_ : std::max<uint64_t>(random_.next(), 1)};
 }

@@ -34,7 +34,7 @@ class Calls {
   }
   void recycle() { ops_.recycle(); }
 
-  // Both return null if the op has finished. find_sent() also does for a superseded attempt.
+  // Both lookups return null for a finished op, and find_sent() also for a superseded attempt.
   Op* find(CallId id) { return ops_.find(id); }
   Op* find_sent(RequestId request) {
     Op* op = ops_.in_slot(request & kSlotMask);

@@ -12,7 +12,7 @@ using base::Instant;
 
 namespace {
 
-// Pauses are reported if they total at least the TTL divided by this. Shorter ones cost no lease.
+// Pauses are named as the cause of a late renewal if they total at least the TTL divided by this.
 constexpr int64_t kReportedPauseParts = 4;
 
 }  // namespace

@@ -27,9 +27,9 @@ bool lists_all(const ShownCell& cell, const ShownCell& old) {
                              [&cell](const Member& it) { return cell.lists(it.address); });
 }
 
-// Whether a node of the client's current cell prevents a switch to `cell`. The current cell may be
-// restarting, paused or partitioned with all its locks intact, so a refused connection proves
-// nothing. `may_disagree`: the node is a configured endpoint that the others don't outvote.
+// Whether an unreachable node of the client's current cell prevents a switch to `cell`. The current
+// cell may be restarting, paused or partitioned with all its locks intact, so a refused connection
+// proves nothing. `may_disagree`: the node is a configured endpoint that the others don't outvote.
 bool keeps_client(const CellChoice& choice, const ShownCell& cell, bool may_disagree) {
   if (choice.has_leases) return true;
   return !lists_all(cell, choice.own) && (may_disagree || !descends_from(cell, choice.own));
@@ -53,7 +53,7 @@ const KnownNode* find_rival(const CellChoice& choice, const ShownCell& cell, boo
     if (!node.is_shown() || node.cell.id == 0 || node.cell.id == cell.id) continue;
     const bool matters = i < choice.given || (node.cell.id == choice.own.id &&
                                               keeps_client(choice, cell, /*may_disagree=*/false));
-    // A node of the predecessor cell that has come back may list outdated member addresses.
+    // Ignore a leaderless node of the predecessor. is_heir() misses it if its member list is stale.
     const bool is_left_over = has_most && !node.cell.has_leader && descends_from(cell, node.cell);
     if (matters && !is_left_over && !is_heir(cell, node.cell)) return &node;
   }
@@ -93,7 +93,7 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
   if (HF_MUTANT(first_cell_is_taken)) return {};
 
   // If most endpoints accept connections but don't respond, they may be the majority of a paused or
-  // overloaded cell that still has holders.
+  // overloaded cell that still has holders. In that case no endpoint is skipped as absent.
   const bool are_most_mute =
       most_endpoints([](const KnownNode& node) { return node.was_mute && !node.is_shown(); });
   const bool has_room = cell.members.size() >= given;

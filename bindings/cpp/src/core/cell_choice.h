@@ -13,9 +13,9 @@
 
 namespace holdfast::client {
 
-// How long to wait for an unresponsive endpoint, plus two round trips. kHearMinority applies if
-// most endpoints belong to the candidate cell. Otherwise kHearAlias applies if the endpoint may be
-// a member under another name, or a former member.
+// How long to wait for an unresponsive endpoint before using the candidate cell, plus two round
+// trips. kHearMinority applies if most endpoints belong to that cell. Otherwise kHearAlias applies
+// if the endpoint may be a member under another name, or a former member.
 constexpr base::Duration kHearMinority = base::Duration::from_ms(250);
 constexpr base::Duration kHearAlias = base::Duration::from_ms(1000);
 // Both waits are capped at the call's timeout divided by this.

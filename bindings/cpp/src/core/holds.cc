@@ -85,7 +85,7 @@ void Holds::lose(Hold& hold, Hold::Loss loss, Effects& fx) {
   fx.session_events.push_back({hold.session(), HoldLost{hold.facts.id, *hold.loss()}});
 }
 
-// The caller must have its own shared_ptr to the hold, because this erases those of Holds.
+// The caller must have its own shared_ptr to the hold, because this erases Holds' pointers to it.
 void Holds::forget(Hold& hold, Hold::Stage stage) {
   HF_ASSERT(keeps(hold));
   hold.certainty_.end();
@@ -231,14 +231,14 @@ std::vector<std::shared_ptr<Hold>> Holds::take_overdue(Instant now, Effects& fx)
 
 // -- forced releases ------------------------------------------------------------------------------
 
-// A conversion may replace the token at any time, so an invalid token then doesn't prove a loss.
+// Whether an invalid token would prove a loss. It doesn't during a conversion, which replaces it.
 bool Holds::is_sure(const Hold& hold) {
   return !hold.certainty_.has_ended() && hold.conversion_ == 0;
 }
 
 // A hold is in doubt if the lease's loss count has grown since the cell last confirmed the hold.
-// Older cells don't count losses. With them, the holds granted before the renewal was sent are all
-// in doubt if the cell reports fewer holds than that.
+// Older cells don't count losses. If such a cell reports fewer holds than were granted before the
+// renewal was sent, all of those holds are in doubt.
 std::vector<Doubt> Holds::doubts(SessionId session, const HoldCounts& counts, Instant sent) const {
   const auto kept = holds_.find(session);
   if (kept == holds_.end() || HF_MUTANT(force_unnoticed)) return {};

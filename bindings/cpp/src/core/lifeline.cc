@@ -104,10 +104,11 @@ bool Lifeline::close_if_useless(bool is_renewing, Instant now, Effects& fx) {
 void Lifeline::open_if_needed(bool has_leases, bool has_reads, Instant now, Effects& fx) {
   if (overdue_at_ <= now) {
     overdue_at_ = kNever;
-    // A paused or killed leader's kernel keeps sending buffered data, so the leader can seem alive.
+    // The renewal is overdue, so doubt the leader even if a large transfer is still arriving from
+    // it: the kernel of a paused or killed leader keeps sending buffered data.
     if (now < wanted_until_ && !HF_MUTANT(last_bytes_hide_failover)) router_.doubt_leader();
-    // Reads may be delaying the renewal unnoticed: many small responses add up, and a relay
-    // forwards a large one only when it is complete.
+    // Open a lifeline if reads may be delaying the renewal. They can do so unnoticed: many small
+    // responses add up, and a relay forwards a large one only when it is complete.
     if (has_reads) on_bulk(now);
   }
   wants_retry_ = false;

@@ -35,11 +35,10 @@ class Lifeline {
   void on_renewal_sent(ConnectionId connection, base::Duration patience, base::Instant now);
   void on_renewal_answered() { overdue_at_ = base::kNever; }
 
-  // These handle a kept (overdue) connection, like the Router methods with the same names.
+  // If the kept (overdue) connection responds, on_heard() makes it the lifeline again.
   void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
   void close_kept(ConnectionId connection, Effects& fx);
 
-  // Events on the lifeline's connection.
   void on_connected(base::Instant now);  // the core then requests the node's status
   void on_progress(base::Instant now) { patience_.on_heard(now); }
   void on_answer(base::Duration took, base::Instant now);

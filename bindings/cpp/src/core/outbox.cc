@@ -96,7 +96,7 @@ bool Outbox::may_send(const Op& op, Instant now) {
   }
   // A release may be queued behind the blocked write, and a later acquire must not overtake it.
   if (held_write_ != 0 && op.id > held_write_) return false;
-  // An op that already has a number is already counted in the space for responses.
+  // A retry needs no more space at the cell for its response, because its number already counts.
   const bool has_room = op.number() != 0 || numbers_.has_room();
   // If there is no space and no pending response will free any, let the cell reject the op.
   if (!op.wait) return has_room ? using_ < kMaxUnderWay : using_ + giving_ == 0;

@@ -17,12 +17,12 @@ namespace holdfast::client {
 // The limit on mutations in flight, excluding blocking acquires. Mutations that free resources
 // (Op::gives_back) have a separate limit of the same size.
 constexpr size_t kMaxUnderWay = 512;
-// Writes stay queued while this many bytes of commands are in flight. A node stops reading a
-// connection that is far ahead of its disk, and a write that times out here wastes no bandwidth.
+// Writes stay queued while this many bytes of commands are in flight. Sending more wouldn't help,
+// as a node stops reading when its disk lags, and would waste bandwidth on writes that time out.
 constexpr size_t kMaxBytesUnderWay = 2 * base::kMaxBytesInFlight;
-// How long blocking acquires are held back while the cell has no space for their responses. Earlier
-// ones may be about to be granted, or queued indefinitely: the client can't tell. After this time
-// it sends the new ones anyway, and the cell rejects them.
+// How long new blocking acquires are held back while the cell has no space for their responses. The
+// client can't tell whether its earlier acquires are about to be granted, which would free space.
+// After this time it sends the new ones anyway, and the cell rejects them.
 constexpr base::Duration kRoomPatience = base::Duration::from_ms(1000);
 // The delay before a retry after a transient rejection.
 constexpr base::Duration kRefusedPause = base::Duration::from_ms(100);

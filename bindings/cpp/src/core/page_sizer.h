@@ -25,7 +25,7 @@
 namespace holdfast::client {
 
 constexpr base::Duration kPageTime = base::Duration::from_ms(250);
-// More than TCP's slow start needs for a page, so that distance isn't mistaken for low bandwidth.
+// TCP's slow start needs fewer round trips for a page, so latency isn't mistaken for low bandwidth.
 constexpr int64_t kPageRoundTrips = 4;
 constexpr size_t kMaxPageGrowth = 8;
 constexpr size_t kMinPageBytes = 4096;

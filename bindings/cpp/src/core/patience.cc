@@ -87,8 +87,8 @@ Duration Patience::link_wait(const Silence& silence) const {
   if (!HF_MUTANT(upload_gets_no_time)) {
     wait = wait + kThinLinkPerByte * static_cast<int64_t>(silence.upload_bytes) * 2;
   }
-  // An unrelayed dial doubles at most once: it moves little data, and a machine that has recovered
-  // must be found quickly.
+  // The timeout of an unrelayed dial doubles at most once: a dial moves little data, and a machine
+  // that has recovered must be found quickly.
   int doubled = doublings(silence.since);
   if (silence.of == Silence::Of::kDial) doubled = 0;
   if (silence.of == Silence::Of::kDialAfterSilence) doubled = 1;

@@ -31,7 +31,7 @@
 
 namespace holdfast::client {
 
-// The limits for each kind of connection. A dial's limit restarts for the TLS handshake.
+// The base timeouts for each kind of connection. A dial's timeout restarts for the TLS handshake.
 constexpr base::Duration kConnectTimeout = base::Duration::from_ms(2000);
 constexpr base::Duration kDeafToLeader = base::Duration::from_ms(500);
 constexpr base::Duration kLifelineSilence = base::Duration::from_ms(1000);
@@ -39,8 +39,8 @@ constexpr base::Duration kDeadConnection = base::Duration::from_ms(3000);
 
 constexpr base::Duration kThinLinkPerByte{8'000};  // the time to send one byte at 1 Mbit/s
 
-// The doubling is reset after this long without a timeout. A response doesn't reset it, because
-// even on a slow link each new connection gets a response to its first status request.
+// A doubled timeout is reset once no connection has been overdue for this long. A response doesn't
+// reset it, because even on a slow link each new connection's first status request gets one.
 constexpr base::Duration kForgetOverdue = base::Duration::from_ms(60'000);
 
 // Describes a connection that is waiting for a response, and the deadlines that depend on it.

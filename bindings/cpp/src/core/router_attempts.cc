@@ -29,7 +29,8 @@ bool Router::may_be_balancer(uint32_t index) const {
   return cell_.id == 0 ? configured_ == 1 : cell_.members.size() > 1 && !cell_.lists(address);
 }
 
-// Closed connects count too, so that the series ends with an attempt that gets a full timeout.
+// Closed attempts count toward the limit too. Otherwise new attempts would keep replacing each
+// other, and none of them would get a full timeout.
 bool Router::may_add_attempt(uint32_t index) const {
   return set_aside_.count(index) + closed_connects_.count(index) + 1 < kMaxAttempts;
 }
@@ -58,12 +59,12 @@ Instant Router::next_attempt_at(uint32_t index) const {
     return other.is_shown() && other.owes_since() > since;
   });
   if (has_other_node || HF_MUTANT(one_attempt_at_a_time)) return kNever;
-  // On a slow link, each attempt occupies a connection on a healthy node. So attempts are spread
-  // over the remaining time, and don't overlap at all if the client can wait for a timeout.
+  // If the link is merely slow, each extra attempt wastes a connection on a healthy node. So spread
+  // the attempts over the time until the next deadline. If that is far away, they don't overlap.
   const base::Duration share = (needs_.next_deadline - since) / int64_t{kMaxAttempts};
   const base::Duration wait = std::max(share, kPatience) + node.patience.round_trip();
   if (node.patience.is_accepted() || unaccepted_attempts(index).empty()) return since + wait;
-  // The next attempt closes this one, so a distant host must have had time to accept it.
+  // Starting the next attempt closes this unaccepted one, so give a distant host time to accept it.
   return since + std::max(wait, node.patience.time_to_accept());
 }
 
@@ -107,8 +108,9 @@ void Router::resume_attempt(ConnectionId connection) {
   if (attempt->second.connection == 0) set_aside_.erase(attempt);
 }
 
-// A node that closes a connection is not frozen, but may be overloaded or reject this client. So,
-// as after fail(), no further attempts overlap until the next timeout.
+// Handles a set-aside attempt that was closed. Overlapping attempts are for frozen nodes, and a
+// node that closes connections isn't frozen: it may be overloaded, or reject this client. So stop
+// overlapping attempts at this endpoint until one times out again.
 void Router::forget_attempt(ConnectionId connection) {
   const auto attempt = find_attempt(connection);
   if (attempt == set_aside_.end()) return;

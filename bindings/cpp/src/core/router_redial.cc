@@ -18,8 +18,8 @@ Silence Router::silence(Silence::Of kind, Instant since) const {
   return silence;
 }
 
-// G5: a node that others name as the leader is running, so its relay may only be late. Unlike other
-// dials, this one gets more time after each timeout.
+// G5: a node that others name as the leader is running, so a relayed dial to it may just be slow.
+// Unlike other dials, it therefore gets more time after each timeout.
 Silence::Of Router::kind_of_dial(uint32_t index) const {
   const Node& node = nodes_[index];
   const bool is_relayed = is_named(index) && !node.relaying.asked.empty();
@@ -97,8 +97,8 @@ void Router::close_replaced(Effects& fx) {
   }
 }
 
-// Reconnects to members in advance. Otherwise all clients would start TLS handshakes with a
-// restarted node at the same moment, when it wins an election.
+// Reconnects to disconnected members while there is still a leader. Otherwise, when a restarted
+// node wins an election, all clients would start TLS handshakes with it at the same moment.
 void Router::dial_lost_members(Instant now, Effects& fx) {
   for (uint32_t i = 0; i < nodes_.size() && leader() != 0; ++i) {
     Node& node = nodes_[i];

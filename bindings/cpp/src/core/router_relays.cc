@@ -63,8 +63,8 @@ void Router::allow_relay(uint32_t target, base::Instant now, Effects& fx) {
   if (node.state == Node::State::kConnecting && lacks_one) ask_relay(target, now, fx);
 }
 
-// A follower that was just partitioned still names the leader, but can't relay to it. A lease can't
-// wait for that attempt to time out, so the next relay is asked in parallel.
+// When to ask another relay in parallel. A follower that was just partitioned still names the
+// leader but can't relay to it, and a lease could expire before that attempt times out.
 base::Instant Router::next_relay_at(uint32_t target) const {
   const bool is_useful = is_named(target) && choose_relay(target) != kNoNode;
   return is_useful ? nodes_[target].relaying.next_at : base::kNever;
@@ -73,8 +73,8 @@ base::Instant Router::next_relay_at(uint32_t target) const {
 // G11: a leader may seem unresponsive because its relay is dead. A long poll wouldn't reveal that
 // for kNewsWaitMs, so the search begins by pinging the relays.
 //
-// A relay before 0.6.0 gets no ping. It closes the old connection when it is asked for a new one,
-// so reconnecting sooner would lose more leases to responses that are only late.
+// A relay older than 0.6.0 gets no ping, which could cause an earlier reconnect. On a reconnect,
+// such a relay closes the old connection, and so drops late responses that could save a lease.
 void Router::ping_relays(base::Instant now) {
   if (HF_MUTANT(relay_not_pinged)) return;
   for (uint32_t i = 0; i < nodes_.size(); ++i) {

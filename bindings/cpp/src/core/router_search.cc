@@ -23,7 +23,7 @@ void Router::seek(Instant now, Effects& fx) {
                                                     nodes_[doubted_].address + " does not respond");
   for (Node& node : nodes_) {
     node.names = kNoNode;
-    // The former leader may still lead, which a long poll from an earlier search wouldn't report.
+    // A long poll from an earlier search wouldn't return if the leader is unchanged, so ping.
     if (node.is_waiting() && node.seen_news != kSeenNoLeader) node.ping_at = now;
     if (node.seen_news != 0) node.seen_news = kSeenNoLeader;
   }
@@ -213,7 +213,7 @@ void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, 
   }
   Node& named = nodes_[index];
   if (named.state == Node::State::kIdle) connect(index, now, fx);
-  // Schedule a ping: a long poll on a dead connection looks like one to a leader that isn't active.
+  // Schedule a ping: a pending long poll may mean a leader that isn't active yet, or a dead link.
   const Duration wait = named.patience.least_wait(silence(Silence::Of::kLeader, now));
   named.ping_at = std::min(named.ping_at, now + wait / 2);
 }

@@ -34,7 +34,7 @@ class Waits {
   Waits(Calls& calls, Outbox& outbox, Agents& agents, size_t crowd)
       : calls_(calls), outbox_(outbox), agents_(agents), crowd_(crowd) {}
 
-  // Both submit the op, now or later. Its command must be complete except for the agent number.
+  // These submit the op, now or later. Its command must be complete except for the agent number.
   void begin_acquire(Op& op, base::AgentId owner, std::vector<HoldTerms> terms);
   void begin_conversion(Op& op, base::AgentId owner, std::shared_ptr<Hold> hold);
   // Records that the agent of `acquire` may unknowingly hold its locks until `op` finishes.
