@@ -17,7 +17,7 @@
 namespace holdfast::client::capnp1_exit {
 namespace {
 
-// The pause is limited to this, because keeping a lease matters more than a clean exit.
+// exit() pauses the engines for at most this long, since leases matter more than a clean exit.
 constexpr std::chrono::milliseconds kLongestPause{200};
 static_assert(kLongestPause.count() < base::kMinLeaseTtlMs / 2, "every lease survives the pause");
 
@@ -69,7 +69,7 @@ void restore_and_resume(int, void*) {
 // and then calls restore_and_resume().
 struct PauseAtExit {
   PauseAtExit() {
-    on_exit(restore_and_resume, nullptr);  // atexit() would run it with this library's destructors
+    on_exit(restore_and_resume, nullptr);  // atexit() would run it before the nodes are destroyed
     constant_nodes = new std::array<ConstantNode, 4>{
         {{kj::READY_NOW}, {kj::NEVER_DONE}, {kj::_::yield()}, {kj::_::yieldHarder()}}};
     pthread_atfork(nullptr, nullptr, restore_nodes);  // a child may be forked during the pause

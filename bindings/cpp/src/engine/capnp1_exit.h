@@ -10,8 +10,8 @@
 namespace holdfast::client::capnp1_exit {
 
 #if CAPNP_VERSION_MAJOR == 1
-// Both are called on an engine's thread. The first blocks while the engines are paused. A null
-// loop means that the engine is about to stop, and can no longer be asked to pause.
+// Call these on an engine's thread. note_running() blocks while exit() has paused the engines. A
+// null loop means that the engine is about to stop, and can no longer be asked to pause.
 void note_running(rpc::EventLoop* loop);
 void note_ended();
 #else
