@@ -16,7 +16,7 @@ namespace {
 // need an eventfd, a timer and one connection.
 constexpr size_t kLoopDescriptors = UV_VERSION_HEX >= 0x012d00 ? 10 : 9;
 
-// Serializes loop creation. Otherwise a thread could close placeholders that another relies on.
+// Serializes loop creation, or a thread could close its placeholders while another creates a loop.
 std::mutex& room_mutex() {
   static PerProcess<std::mutex> mutex;
   return mutex.get([] { return std::mutex(); });

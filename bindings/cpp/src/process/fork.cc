@@ -13,7 +13,7 @@
 namespace holdfast::client {
 namespace {
 
-// The fork handlers hold the mutex, so the child sees both containers in a consistent state.
+// The descriptors that a child closes. A fork holds `mutex`, so the child sees a consistent state.
 struct Descriptors {
   std::mutex mutex;
   std::mutex of_openssl;  // see without_fork(); taken first
@@ -99,8 +99,8 @@ int noted_socket(int family, int type, int protocol) {
   return fd;
 }
 
-// Replaces glibc's pthread_atfork(), whose handlers are removed during exit(), when the program may
-// still hold locks.
+// Replaces glibc's pthread_atfork(), which unregisters a library's handlers during exit(). The
+// program may still hold locks and fork at that point, so our handlers must stay registered.
 int add_handlers(void (*)(), void (*)(), void (*)(), void* library) asm("__register_atfork");
 extern "C" int pthread_atfork(void (*before)(), void (*parent)(), void (*child)()) noexcept {
   return add_handlers(before, parent, child, nullptr);

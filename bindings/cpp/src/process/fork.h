@@ -59,7 +59,7 @@ class PerProcess {
 // inherited one in the locked state could never connect.
 std::unique_lock<std::mutex> without_fork();
 
-// While this object exists, a forked child closes the descriptors. Our sockets don't need one.
+// While this object exists, a forked child closes these descriptors. Our sockets are always closed.
 class ClosedInChild {
  public:
   explicit ClosedInChild(std::vector<int> descriptors);
