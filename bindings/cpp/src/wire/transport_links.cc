@@ -108,8 +108,8 @@ void Transport::close(ConnectionId id) {
 // socket's user. Without TLS it can't vouch for the user, so the client may dial the leader itself.
 bool Transport::stays_on_socket() const {
   if (!setup_.only_sockets) {
-    // The client has no certificate (see locate()), so on TCP it would be unauthenticated. That
-    // matters only with access rules, which need the TLS mode `required`.
+    // A client with both socket and TCP endpoints has no certificate (see locate()), so on TCP it
+    // is unauthenticated. That matters only with access rules, which need the TLS mode `required`.
     return std::ranges::any_of(links_, [](const auto& each) {
       return each.second.is_local && each.second.tls == rpc::TlsMode::kRequired;
     });
@@ -151,7 +151,7 @@ void Transport::enter_race(Link& link, kj::Promise<Way> way, bool is_direct) {
     if (!race.why || (is_refusal == has_refusal ? is_direct : is_refusal)) {
       race.why.emplace(kj::mv(error));
     }
-    // A node that drops a handshake is overloaded with handshakes, and a relay would add to that.
+    // Don't try a relay if the node accepted and then dropped the connection: it is overloaded.
     if (!link.is_reached || is_refusal) need_relay(link);
     if (--race.running == 0 && race.relays != Race::Relays::kAwaited) {
       race.winner->reject(kj::cp(*race.why));
@@ -211,7 +211,7 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Transport::secure(kj::Own<rpc::Buffere
   return shaken.then([stream = kj::mv(stream)]() mutable { return kj::mv(stream); });
 }
 
-// Fails, which closes the link, when the TLS files have changed, because a connection keeps the
+// The promise fails when the TLS files have changed, which closes the link: a connection keeps the
 // certificate of its handshake. The core then reconnects and retries, losing no lease or wait. A
 // second connection tests the new files first, so that rejected files don't close a working link.
 kj::Promise<void> Transport::until_files_are_renewed(const Link& link, kj::Duration pause) {
@@ -300,7 +300,7 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
     link.tells = results.getTells();
     link.tells_renewals = link.tells && results.getTellsRenewals();
     link.tls = rpc::read_tls_mode(results.getTls());
-    // Remember this while the local node restarts: a change of identity would lose the leases.
+    // Remember this while the local node restarts: over TCP, a new identity would lose the leases.
     if (link.is_local) {
       must_stay_on_socket_ = setup_.never_plain || link.tls == rpc::TlsMode::kRequired;
     }
