@@ -13,7 +13,7 @@ from holdfast._runtime.agent import Agent
 from holdfast._runtime.errors import Deadlock, failures_about
 from holdfast._runtime.steps import Steps, T, Wait, cleanup
 
-# Retries after a Deadlock error whose cycle ends at a grant that the caller has handed off.
+# How often to retry after a false Deadlock: one caused by a grant that the caller has handed off.
 _MAX_RETRIES = 2
 
 
@@ -34,7 +34,7 @@ class Attempt(Generic[G]):
         self.asked_in = None if self.asker is None else asked_in
         self.turn = object()  # identifies this acquire; a reentrant grant counts several
         self.request = _holdfast.new_request()
-        self.grants: list[G] = []  # a grant is added here before it records the turn
+        self.grants: list[G] = []  # listed before they count `turn`, so undo() misses none
         self.is_undone = False
 
     def or_nothing(self, steps: Steps[T]) -> Steps[T]:

@@ -238,7 +238,7 @@ class Grant(Claim):
         return turns[-1] if turns else None
 
     def _leave(self, turn: object) -> bool:
-        """Removes one acquire, and starts the release after the last. False: already removed."""
+        """Removes one acquire, and releases after the last. Returns False if `turn` wasn't held."""
         if self._foreign:
             return False
         try:
@@ -280,7 +280,7 @@ class Grant(Claim):
                        token=self._native.token)
 
     def _confirm(self, stops: bool | None = None) -> Steps[None]:
-        """After _leave(), waits for the release and raises its error. `stops`: see is_stop()."""
+        """After _leave(), waits for the release and raises its error. `stops` limits the wait."""
         stops = is_stopping() if stops is None else stops
         if self._turns:
             if not stops:
@@ -292,7 +292,7 @@ class Grant(Claim):
             with failures_about(self._lock, self._native.token):
                 yield from confirmed_soon(self._released) if stops else confirmed(self._released)
         except LockLost as lost:
-            # If only the hold was lost, not its session, this may be the first notice.
+            # If the hold was lost but its session wasn't, the library may learn of that only now.
             self._lost_reason = lost
             raise
         finally:

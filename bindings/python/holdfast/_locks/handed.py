@@ -32,8 +32,8 @@ _PAUSE_S = 0.005
 _CARRIERS = (FunctionType, MethodType, functools.partial, queue.Queue, queue.SimpleQueue,
              threading.Thread)
 _CARRIER_PACKAGES = ("asyncio", "_asyncio", "gevent", "holdfast")
-# The only library functions that show that their caller has a grant: a @blocking method such as
-# release(), and the entry of `with`. Each maps to the local variable that refers to the grant.
+# The search skips holdfast's own frames, except those of a @blocking method such as release() and
+# of __enter__, whose callers have a grant. Each name maps to the variable that has the grant.
 _TAKING = {"method": "args", "_enter": "self"}
 _DEAD_ENDS = (str, bytes, int, float, type, ModuleType, CodeType, FrameType, ProcessBound)
 

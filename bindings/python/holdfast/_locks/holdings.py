@@ -25,7 +25,7 @@ _FIRST_SWEEP = 8
 
 
 class _WhileHeld(dict[_holdfast.Grant, V]):
-    """A dict that drops finished holds whenever it doubles, as lost ones may never be released."""
+    """A dict that drops finished holds when it doubles in size, since nobody may release them."""
 
     _sweep_at = _FIRST_SWEEP
 
@@ -99,7 +99,7 @@ _anchors: _WhileHeld[CellHoldings] = _WhileHeld()
 
 
 class CellHoldings(Holdings):
-    """The holds of Cell.lock(). libholdfast replaces their sessions, so only the cell ends them."""
+    """The holds of Cell.lock(). They span many sessions, so they end only when the cell closes."""
 
     def _check_process(self) -> None:
         self._cell._check_process()  # reconnects in a forked child

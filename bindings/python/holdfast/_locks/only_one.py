@@ -39,7 +39,7 @@ class _Decorator(Protocol):
 
 def only_one(name: str, wait: Duration | None = 0,
              cell: Cell | aio.Cell | None = None) -> _Decorator:
-    """Decorates a function to run under the lock `name`, or return None if the lock is taken.
+    """Decorates a function to run under the lock `name`, or return None if another holds it.
 
     >>> @holdfast.only_one("nightly")
     ... def report():

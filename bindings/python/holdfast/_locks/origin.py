@@ -56,8 +56,8 @@ def is_in_context(mark: Mark | None) -> bool:
 class _Name(str):
     """A generator's __qualname__, with the same text. It carries the generator's number.
 
-    docs/internals/workarounds.md says why. A generator that is renamed after its start loses the
-    number. If the name is copied to a function, a later generator at this address inherits it.
+    A generator has no better place (docs/internals/workarounds.md). Renaming a generator loses
+    the number. If the name is copied to a function, a later generator at this address inherits it.
     """
 
     address: int  # the program may copy the name to another generator
@@ -92,7 +92,7 @@ class Origin:
 
     def __init__(self, in_body: bool = False, asked_in: GeneratorId | None = None) -> None:
         self.in_body = in_body
-        self.asked_in = asked_in  # the generator in which a task gave acquire() to this helper
+        self.asked_in = asked_in  # the generator in which a task delegated this acquire()
         # The innermost generator, and the enclosing ones that use it as a context manager.
         self.generators: list[GeneratorId] = []
         for frame in _suspendable_frames():

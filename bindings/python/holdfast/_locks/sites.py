@@ -11,7 +11,7 @@ import contextlib
 import sys
 from types import FrameType
 
-# Skip a program's own context manager that forwards these calls. Its user is the site.
+# Frames of these methods only forward the call, so the site is the `with` statement above them.
 _PASSING_ON = ("__enter__", "__exit__", "__aenter__", "__aexit__")
 
 

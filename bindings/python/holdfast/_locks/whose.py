@@ -27,11 +27,11 @@ from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.errors import Error, InvalidArgument, LockError, NotHeld, failures_about
 from holdfast._runtime.process import ProcessBound
 
-# How many lost grants with unknown holders a lock object remembers.
+# A lock object remembers at most this many lost grants whose holders are unknown.
 _MAX_STRAYS = 64
-# How many generators whose last acquire failed a lock object remembers.
+# A lock object remembers the failed acquires of at most this many generators.
 _MAX_FAILED = 1024
-# How many of an agent's newest context-bound grants settle_doubts() checks before a wait.
+# Before a wait, settle_doubts() checks this many of the agent's newest grants that have a Mark.
 _MAX_DOUBTFUL = 16
 _DOUBTFUL = "_holdfast_doubtful"  # the attribute of Agent.runner that lists those grants
 _ADVICE = ("Release only your own grant: use `with lock:`, or keep `grant = lock.acquire()` and "
@@ -51,7 +51,7 @@ class Claim(ProcessBound):
         self._lock = lock
         self._through = None if through is None else weakref.ref(through)
         self._owner: Agent | None = agent  # None: handed over, but not received yet
-        self._asker = asker  # the agent that had the owner run acquire() on its behalf
+        self._asker = asker  # the agent that delegated acquire() to the owner
         self._giver: Agent | None = None  # the agent that has handed the grant over
         self._waiter: int | None = agent.waiter  # the holder for deadlock detection
         self._turns: dict[object, Origin] = {}  # one per unreleased acquire; empty: released
@@ -102,7 +102,8 @@ class Claim(ProcessBound):
             each is None or each.has_ended() for each in (self._owner, self._asker)])
 
     def _is_abandoned(self) -> bool:
-        """Whether its holder is gone. A finished job or task may have returned it to a caller."""
+        """Whether its holder is gone. A finished job or task may have returned it, so only an
+        ended thread or a delegated acquire counts."""
         if self._owner is None or not self._is_loose():
             return False
         return not self._is_in_generator() and (self._asker is not None
@@ -126,7 +127,8 @@ class Claim(ProcessBound):
             origin.in_body = False
 
     def _is_in_way_of(self, agent: Agent) -> bool:
-        """Whether the agent would wait for its own grant. If not, updates deadlock detection."""
+        """Whether the agent would wait for its own grant. If the grant is no longer the agent's,
+        deadlock detection stops counting it for the agent."""
         owner = self._owner
         if self._is_callers(agent):
             is_passed_on = not self._in_body and was_handed_off(self, self._claims())
@@ -231,7 +233,8 @@ class Claims(Generic[C]):
     # -- events ------------------------------------------------------------------------------------
 
     def on_waiting(self, asker: Agent | None) -> None:
-        """Marks an asking task as failed until a grant comes, since it may abandon its helper."""
+        """Records the asking task's acquire as failed until it is granted, because the task may
+        stop waiting for the helper that runs the acquire."""
         if asker is not None and asker.is_task and not self._asked_by(asker):
             self._note(asker, _Past(None))
 
@@ -245,7 +248,7 @@ class Claims(Generic[C]):
             self._note(asker, _Past(claim))
 
     def on_failed(self, agent: Agent, asker: Agent | None, was_refused: bool) -> None:
-        """`was_refused` is true if the lock was taken, and false if the acquire raised."""
+        """`was_refused` is true if the acquire returned False, and false if it raised."""
         if was_refused or not self._asked_by(agent):
             origin = Origin()
             self._note(agent, _Past(None, origin.mark))
@@ -321,13 +324,14 @@ class Claims(Generic[C]):
             asked = asked[-1:]  # they are all the caller's, and interchangeable
         if agent.is_task:
             return asked or own, agent, past
-        # A thread may start other threads that acquire for themselves. So its own failure or loss
-        # takes precedence over their grants.
+        # A thread can be the asker of threads that it starts, though they acquire for themselves.
+        # So if its own acquire failed or its own grant was lost, it doesn't get their grants.
         has_none = (past is not None and past.claim is None) or self._has_lost_own(agent)
         return own or ([] if has_none else asked), agent, past
 
     def _for_helper_of(self, asker: Agent) -> list[C]:
-        """Prefers a grant that the asker handed over and lost, as it may have a new one by now."""
+        """Returns the grants that the asker's helper may mean. A lost grant that the asker handed
+        over comes first, so that the helper doesn't release the asker's newer grant."""
         claims = self.unreleased()
         given = [claim for claim in claims if _is_same(claim._giver, asker)]
         own = [claim for claim in claims
