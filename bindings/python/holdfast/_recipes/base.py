@@ -127,7 +127,7 @@ class Recipe:
 
     def _txn(self, compare: Sequence[Compare], then: Sequence[Operation],
              undone_by: _holdfast.Cleanup | None = None) -> Steps[bool]:
-        """Returns whether the compares held. The cleanup `undone_by` is never sent before this."""
+        """Returns whether the compares held. The cleanup `undone_by` can't overtake the txn."""
         self._check()
         rows = compare_rows(compare), operation_rows(then)
         with failures_about():
@@ -146,7 +146,7 @@ class Recipe:
 
     def _wait(self, lock: str, look: Callable[[], Steps[bool]], watched: str,
               deadline: Deadline) -> Steps[bool]:
-        """Waits until `look` returns true, for a condition that releases all waiters at once."""
+        """Waits until `look` returns true. The condition must release all waiters at once."""
         if (yield from look()):
             return True
         if deadline.left == 0:

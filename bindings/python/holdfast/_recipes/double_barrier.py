@@ -83,7 +83,7 @@ class DoubleBarrier(Recipe):
                 gate = yield from self._get(self._gate)
                 if gate and (now := _Round.parse(gate)).id == joined.id:
                     return now.open
-                yield from self._renew()  # our round is gone, so this raises LeaseLost
+                yield from self._renew()  # the round ended without us, so this raises LeaseLost
                 return False
 
             self._inside = (

@@ -35,7 +35,7 @@ class Barrier(Recipe):
 
     @blocking
     def remove(self) -> Steps[bool]:
-        """Releases all waiters, even if it is recreated at once. Returns False if it wasn't up."""
+        """Releases all waiters, even if create() follows at once. False: the barrier wasn't up."""
         key = self._prefix + "up"
         return (yield from self._txn([exists(key)], [("delete", key)]))
 
@@ -96,7 +96,7 @@ class Latch(Recipe):
 
     @blocking
     def wait(self, timeout: Duration | None = None) -> Steps[bool]:
-        """Waits until it opens, even if its key is deleted at once. Returns False on timeout."""
+        """Waits until the latch has opened, even if it was deleted since. False on timeout."""
         last: tuple[KeyValue | None, int] | None = None  # the key and revision at the last check
         has_opened = False
 

@@ -1,11 +1,15 @@
 """Queue: small values, first in, first out.
 
-Waiting entries are stored as "entries/NUMBER". take() moves one to "taken/NUMBER", and adds a
-leased claim key. A taken entry without a claim has been returned, and is served first. The key
-"head" stores the next number, so that a consumer need not list a long queue.
+put() stores an entry under the key "entries/NUMBER". The key "head" stores the number of the first
+of these entries, so that a consumer need not list a long queue.
 
-get() deletes the entry, and keeps a leased receipt under "got/" until it returns. The receipt lets
-an interrupted get() put the entry back exactly once, whether or not it got the cell's response.
+take() moves the entry to "taken/NUMBER", and claims it with the key "taken/NUMBER.by", which is
+attached to the consumer's lease. If the claim is deleted or expires, the entry is available again,
+and is served before those under "entries/".
+
+get() deletes the entry, and writes a leased receipt under "got/" in the same transaction. If get()
+is interrupted, it puts the entry back only if the receipt exists, and deletes the receipt with it.
+So the entry is restored exactly once, even if get() never learned whether its deletion succeeded.
 """
 
 from __future__ import annotations
@@ -215,7 +219,8 @@ class Take:
         elif self._finish is not None and not self._queue._session._foreign:
             self._end = self._finish
             if not (yield from insist(self._finish)):
-                # An earlier attempt deleted the claim, or the lease expired and renewing raises.
+                # The claim is gone: an earlier attempt of ours deleted it, or the lease expired.
+                # Renew to find out, which raises LeaseLost in the second case.
                 yield from self._queue._renew()
 
     def _enter(self, note: list[object]) -> bytes | None:

@@ -25,10 +25,10 @@ from holdfast._runtime.errors import (
 )
 from holdfast._runtime.steps import Steps, T, Wait, answer, cleanup
 
-# A holder has stalled if two checks, this many seconds apart, find it holding with work pending.
+# A holder has stalled if it has the turn and pending work at two checks this many seconds apart.
 _PATIENCE = 1.0
 _LONGEST_PAUSE = 4.0  # seconds between checks while there is no work
-_SHORTEST_WAIT = 0.05  # a free turn is granted within this time, without any check
+_SHORTEST_WAIT = 0.05  # seconds; lets a free turn be granted before any check is made
 _MOST_LOOKOUTS = 1024  # per session
 
 
@@ -46,7 +46,7 @@ class Lookout:
 
 
 class Turn:
-    """One caller's place in line. `has_work` says if the holder has work; None means always."""
+    """One caller's place in line. `has_work` checks for pending work; None: there always is."""
 
     def __init__(self, session: Session, lock: str,
                  has_work: Callable[[], Steps[object]] | None) -> None:
@@ -83,7 +83,7 @@ class Turn:
         return False
 
     def _pass_on(self, raised: BaseException | None) -> Steps[None]:
-        # The caller must get the result of its work, also if the turn was lost meanwhile.
+        # Ignore the release's errors: the caller must get its result even if the turn was lost.
         self._request.abandon()
         with failures_about():
             yield from cleanup(self._request.settled, raised)
