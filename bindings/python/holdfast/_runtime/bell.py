@@ -39,7 +39,8 @@ class Waiters:
                 wake()
 
 
-# A hub has an entry only while it has waiters, because a listener keeps gevent's hub from exiting.
+# The Waiters of each gevent or eventlet hub. They are removed when the last waiter leaves, because
+# their listener would keep gevent's hub from exiting.
 _by_loop: dict[object, Waiters] = {}
 
 

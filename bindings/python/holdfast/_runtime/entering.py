@@ -14,8 +14,9 @@ R = TypeVar("R")
 
 def entering(enter: Callable[[S, list[Any]], R],
              undo: Callable[[S, list[Any]], None]) -> Callable[[S], R]:
-    """Like guarded(). Python 3.14 may run a signal handler after an __enter__ written in C, before
-    __exit__ is guaranteed to run. It doesn't after one written in Python, so that is used there."""
+    """Returns an __enter__ that calls `enter`, and `undo` if that raises. Before Python 3.14 it is
+    guarded(), which is written in C. From 3.14 on it is written in Python, because after a C
+    __enter__ those versions may run a signal handler before __exit__ is guaranteed to run."""
     def undo_call(call: tuple[S, list[Any]], note: list[Any]) -> None:
         undo(*call)
 

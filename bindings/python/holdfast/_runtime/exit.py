@@ -37,7 +37,8 @@ def close_at_exit(cell: Cell) -> None:
         return
     _add_finalizer()
     if not _follows_workers:
-        # A worker drops its finalizers when it starts, and may have connected before that.
+        # A multiprocessing worker clears all finalizers when it starts. If it has connected before
+        # that, ours is cleared too, so register it again afterwards.
         _follows_workers = True
         util.register_after_fork(_add_finalizer, lambda add: add())
 

@@ -34,8 +34,8 @@ def install() -> None:
     A fork then waits before it takes the locks of other modules' hooks, which a handler may need.
     """
     os.register_at_fork(before=_wait_for_handlers, after_in_child=_handling.clear)
-    # Built-in functions, so that a signal handler's exception can't leave the count wrong. Unlike
-    # pop(), deleting a slice tolerates a fork that began before this call.
+    # These hooks are built-in functions, so that a signal handler can't interrupt them and leave
+    # _forks wrong. Unlike pop(), deleting a slice tolerates a fork that began before install().
     os.register_at_fork(before=functools.partial(_forks.append, None),
                         after_in_parent=functools.partial(operator.delitem, _forks, slice(1)),
                         after_in_child=_forks.clear)
@@ -62,6 +62,6 @@ def _wait_for_handlers() -> None:
         if time.monotonic() >= deadline:
             _handling.difference_update(others)  # or a blocked handler would delay every fork
             return
-        # Forked: a signal handler forked during the pause, and has returned in its child.
+        # The pause raises Forked in the child if a signal handler forks during it.
         with contextlib.suppress(Forked), failures_about():
             green.pause_thread()

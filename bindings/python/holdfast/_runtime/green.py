@@ -107,7 +107,7 @@ def _wait_under_eventlet(pending: _holdfast.Pending[Any], timeout_ns: int | None
         return False
 
     def listen(fd: int, callback: Callable[[], None]) -> Callable[[], object]:
-        own.mark_as_reopened(fd)  # a socket that had this number may have left a listener
+        own.mark_as_reopened(fd)  # drops any listener of a closed socket with this number
         listener = own.add(own.READ, fd, lambda _: callback(), lambda *_: None, lambda: None)
         return functools.partial(own.remove, listener)
 
@@ -128,7 +128,7 @@ def aside(call: Callable[[], T]) -> T:
     def work() -> tuple[Any, Exception | None]:
         try:
             return call(), None
-        except Exception as error:  # the pool would print it
+        except Exception as error:  # returned, or gevent's thread pool would print it
             return None, error
 
     result: T

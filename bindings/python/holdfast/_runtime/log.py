@@ -39,7 +39,7 @@ class Log:
     def start(self) -> None:
         """Called at the first request, so that a program that only connects has no thread."""
         if not green.is_patched() and not host_allows_threads():
-            return  # check again next time: a uWSGI process without a master becomes a worker
+            return  # check again next time: this uWSGI process may yet become a worker
         reader = _GreenReader() if green.is_patched() else _ThreadReader()
         if self._readers.setdefault(None, reader) is not reader:
             return
@@ -74,7 +74,7 @@ def flush_at_exit() -> None:
         while any(reader.threads for reader in list(_closing)) and time.monotonic_ns() < until:
             green.pause_thread()
         return
-    # logging.shutdown() runs next, and would wait for ever for the lock that our reader holds.
+    # Replace the handlers' locks, or logging.shutdown() would wait forever for the blocked reader.
     logger: logging.Logger | None = _logger
     while logger is not None:
         for handler in logger.handlers:
@@ -154,7 +154,8 @@ class _GreenReader(_Reader):
         green.spawn(self._run)
 
     def flush(self, timeout_ns: int) -> bool:
-        """Runs in the caller, as a switch to the hub could resume greenlets that lost locks."""
+        """Handles the records in the calling greenlet. Waiting for the reader would switch to the
+        hub, which could resume greenlets whose locks are already released."""
         if self._is_handling:
             return False
         _handle(self._take())

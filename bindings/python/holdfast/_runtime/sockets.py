@@ -71,7 +71,7 @@ def _system_call(name: str, *words: int) -> int:
 def _ends(fd: int) -> tuple[Address, Address] | None:
     """Returns the local and remote address, or None if this is not an IPv4 connection."""
     try:
-        # Marked as non-blocking, or socket.setdefaulttimeout() would change the shared descriptor.
+        # Without SOCK_NONBLOCK, socket.setdefaulttimeout() would change the shared socket's mode.
         wrapper = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK, fileno=fd)
         try:
             if wrapper.family != socket.AF_INET:

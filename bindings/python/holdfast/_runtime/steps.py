@@ -57,12 +57,12 @@ def confirmed(pending: Pending[T]) -> Steps[T]:
 
 
 def is_stop(raised: BaseException | None) -> bool:
-    """Whether it is a request to stop, such as Ctrl-C, which must not wait out an outage."""
+    """Whether `raised` asks to stop, as Ctrl-C does. Its cleanup must not wait out an outage."""
     return not isinstance(raised, Exception | None)
 
 
 def is_stopping() -> bool:
-    """Whether the caller is in a `finally` or `except` block for an exception of is_stop()."""
+    """Whether the caller is in a `finally` or `except` block during a stop, such as Ctrl-C."""
     return is_stop(sys.exception())
 
 
