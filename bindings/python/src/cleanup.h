@@ -26,7 +26,7 @@ class Cleanup : public ProcessBound, public std::enable_shared_from_this<Cleanup
  public:
   Cleanup(Cell cell, Session session, Txn txn);
 
-  // Resolves to whether the compares held. A permission error fails it, but the retries continue.
+  // Resolves to whether the compares held, or to a permission error, after which retries continue.
   const PendingPtr outcome = new_pending();
 
   // Sends the change that this cleanup undoes, once. The cleanup never overtakes the change.

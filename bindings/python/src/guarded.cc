@@ -26,7 +26,8 @@ PyObject* take_exception() {
   return value;
 }
 
-// Runs the cleanup, retrying if it raises. An exception is set on entry, and the newest on return.
+// Runs the cleanup, retrying if it raises. Call it with a Python exception set. On return, the most
+// recently raised exception is set.
 void clean_up(PyObject* cleanup, PyObject* self, PyObject* note) {
   PyObject* raised = take_exception();
   for (int attempt = 0; attempt < kCleanupAttempts; ++attempt) {

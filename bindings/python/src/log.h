@@ -1,7 +1,7 @@
 // LogRecords: hands the library's log records to the Python thread that gives them to `logging`.
 //
 // It drops nothing itself. When it is full it blocks the library's log thread, and the library then
-// drops and counts further records. The cell's own thread never waits for either.
+// drops and counts further records. The cell's own thread is never blocked.
 #pragma once
 
 #include <holdfast/holdfast.h>

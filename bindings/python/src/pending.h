@@ -71,7 +71,7 @@ class Pending : public ProcessBound {
   // Blocks until it is done, the timeout expires, or a signal handler raises.
   void wait(std::optional<nanoseconds> timeout);
   pybind11::object result();  // requires done(); throws the error, if there is one
-  void drop();                // discards the value, which closes a session in it
+  void drop();                // discards the value; if it is a session, that closes it
   void ring(const std::shared_ptr<Bell>& bell, uint64_t key);  // rings once it is done
   void forget(uint64_t key);
 
