@@ -89,8 +89,8 @@ def _start_cell(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) ->
     """Starts a cell, and points the environment at it."""
     from holdfast.testing import LocalCell
 
-    # Clear the real cell's TLS settings. Use "", because load_dotenv() would set a missing variable
-    # again. Programs may mistake "" for a path, so by default an unset variable stays unset.
+    # Set the real cell's TLS variables to "", because load_dotenv() would restore deleted ones.
+    # Programs may mistake "" for a path, so unset ones stay unset without holdfast_cell_at_start.
     for name in "HOLDFAST_CACERT", "HOLDFAST_CERT", "HOLDFAST_KEY":
         if name in os.environ or config.getini(_AT_START):
             patch.setenv(name, "")
@@ -128,7 +128,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Iterator[None]
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Also starts the cell if a conftest.py loads this plugin, too late for the hook above."""
+    """Starts the shared cell. If a conftest.py loads this plugin, no earlier hook runs."""
     if config.getini(_AT_START) and _shared_cell(config) is None:
         _start_shared_cell(config)
 

@@ -68,7 +68,8 @@ _sessions: set[holdfast.Session] = set()
 
 @atexit.register  # runs before the package's handler, which would close all sessions
 def _leave_leases_to_expire() -> None:
-    """Patroni deletes the leader key itself if that is safe. Remaining keys must last `ttl`."""
+    """Keeps the leases from being closed at exit. Patroni deletes the leader key itself if that is
+    safe, so a key that remains must last until its `ttl` expires."""
     for session in list(_sessions):
         with contextlib.suppress(holdfast.Error):  # the session is over, or this is a forked child
             session._detach()
@@ -214,7 +215,8 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
             self._session_is_outdated = True
 
     def _renewed_session(self) -> holdfast.Session:
-        """Renews the lease, or opens a new one. Only Patroni's loop does, so a hang expires it."""
+        """Renews the lease or opens a new one. Only Patroni's loop calls this, so the lease expires
+        if the loop hangs."""
         self._updated_at = time.monotonic()
         with self._mutex:
             if self._session is not None and self._session.alive:
@@ -412,7 +414,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
                                  session):
                     return False
             self._set_primary(True)
-            # Check again, because the guard ignores a loss that comes before _set_primary().
+            # The guard ignores a lease lost before _set_primary(), so check the session again.
             return session.alive and session is not self._given_up
         except holdfast.LeaseLost:
             return False

@@ -289,7 +289,7 @@ class LocalCell:
             map(self._endpoint, self._addresses))
 
     def _holds_with_delay(self, cell: holdfast.Cell, lease: str) -> tuple[holdfast.Hold, ...]:
-        # Only state.db has a lease's lock-delay, and it may lag, so retry until the row appears.
+        # Only state.db shows a lease's lock-delay, and it lags, so retry until the row appears.
         while holds := next((each.holds for each in cell.leases() if each.lease == lease), ()):
             query = f"SELECT lock_delay_ms FROM lease WHERE lease = 0x{lease}"
             if row := self._lockctl("sql", query):

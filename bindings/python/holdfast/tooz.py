@@ -46,7 +46,7 @@ Id = Union[bytes, str]
 
 _MOST_PART_CHARACTERS = 200  # a member's key has two parts, and a name at most 512 bytes
 _POLL_EVERY = 0.05  # seconds
-# Releases of tooz with type hints expect IDs as bytes. Older ones get them back unchanged.
+# tooz releases with type hints expect IDs as bytes. Older releases expect the type that was stored.
 _IDS_ARE_BYTES = bool(coordination.CoordinationDriver.get_members.__annotations__)
 
 
@@ -121,7 +121,7 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
                 if grant := lock.acquire(timeout=0 if polls else left):
                     return grant
             except holdfast.Deadlock:
-                # tooz has no deadlock error, and any thread may release a lock, so poll instead.
+                # tooz has no deadlock error, and another thread may yet release the lock, so poll.
                 polls = True
             if until is not None and time.monotonic() >= until:
                 return None
