@@ -9,7 +9,8 @@ namespace {
 
 // Repair starts this long after corruption is found, so that whoever ran the check gets the result.
 constexpr auto kMendAfter = base::Duration::from_ms(10'000);
-// The delay also lets the other nodes learn of the corruption: each asks once per election timeout.
+// The minimum delay before a repair, in election timeouts. It lets the other nodes learn of the
+// corruption, since each of them queries this node once per election timeout.
 constexpr int64_t kMendAfterElections = 2;
 constexpr auto kRepeatUnmended = base::Duration::from_ms(600'000);
 

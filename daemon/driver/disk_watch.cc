@@ -120,7 +120,8 @@ struct DiskWatch::Impl {
     return woken.wait_for(lock, kLookInterval, [this] { return closed; });
   }
 
-  // Returns true if use() has switched the state file since the last call. The old one may be gone.
+  // Starts monitoring the state file that was passed to use(). Returns true if there was a new one,
+  // in which case the old file may have been deleted on purpose.
   bool follow_state() {
     std::string next;
     {

@@ -14,7 +14,7 @@ class NodeNews {
  public:
   void tell_role(const node::Node& node, const node::Effects& fx);
   void tell_founding(const paxos::Replica& replica, bool is_joining);
-  // Counts every ballot that had a leader, even the same node again, since clients notice each one.
+  // Counts every ballot that had a leader. Re-electing the same node counts: clients notice it too.
   uint64_t leader_changes() const { return leader_changes_; }
   // Counts only changes to a different leader. The first leader that this node sees doesn't count.
   uint64_t new_leaders() const { return new_leaders_; }

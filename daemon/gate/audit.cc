@@ -41,7 +41,6 @@ std::array<AuditRate, 11> audit_rates = {{{"rule-set", 1000},
                                           {"refused", 20},
                                           {"banned", 20}}};
 
-// Truncates `text` at a UTF-8 character boundary.
 std::string_view shortened_detail(std::string_view text) {
   if (text.size() <= kMaxAuditDetailBytes) return text;
   size_t size = kMaxAuditDetailBytes;
@@ -76,7 +75,7 @@ void audit_refusal(const base::Error& refusal) {
 
 void audit_left_out(base::Instant now) {
   for (AuditRate& rate : audit_rates) {
-    // While a flood continues, audit() reports the count in its own lines.
+    // The earlier time leaves the newest token to audit(), whose lines report the count in a flood.
     if (rate.left_out == 0 || !rate.take(now - kAuditLineEvery)) continue;
     log_info("audit",
              {{"event", rate.name}, {"left_out", std::to_string(std::exchange(rate.left_out, 0))}});

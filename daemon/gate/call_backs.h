@@ -29,14 +29,16 @@ class CallBacks : private kj::TaskSet::ErrorHandler {
   explicit CallBacks(rpc::UvEventPort& port) : port_(port) {}
 
   // -- the node that requests the call-back -------------------------------------------------------
-  // `find` returns the channel that a member opened, unless this node has a working outgoing one.
+  // `find` returns the peer channel that a member opened to this node. It returns null if there is
+  // none, or if this node's own connection to the member works.
   void set_channels(std::function<rpc::PeerChannel*(base::NodeId)> find) {
     find_ = std::move(find);
   }
   bool is_needed_for(base::NodeId member) const { return find_ && find_(member) != nullptr; }
   kj::Promise<Stream> ask(base::NodeId member);
   bool is_waiting() const { return !waiting_.empty(); }
-  // If the accepted connection is a call-back, hands its socket to the caller of ask(), and fails.
+  // If the accepted connection is a call-back, hands its socket to the caller of ask(), and rejects
+  // the promise so that the server doesn't serve the connection. Otherwise the promise resolves.
   kj::Promise<void> intercept(rpc::BufferedStream& stream);
 
   // -- the member that calls back -----------------------------------------------------------------

@@ -110,7 +110,7 @@ void Gate::tell_refusal(const std::string& peer, const std::string& why) {
 
 // -- other nodes ----------------------------------------------------------------------------------
 
-// Access rules are useless if an unauthenticated node can vote, so they override the TLS mode.
+// Enabled access rules make peers use TLS in any mode: an unauthenticated voter could evade them.
 bool Gate::takes_plain_nodes() const {
   return mode_ != rpc::TlsMode::kRequired && !access_.rules_enabled();
 }

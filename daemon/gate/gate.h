@@ -54,8 +54,9 @@ class Gate {
   // -- members' certificates and addresses, as seen on the peer links -----------------------------
   void note_proof(base::NodeId member, const rpc::Proof& proof);
   void note_address(base::NodeId member, const rpc::Address& at) { reached_[member] = at; }
-  // The identity in the certificate that the member last presented, even if it is now down, or this
-  // node's own. The fingerprint is empty if it has presented none since this process started.
+  // Returns the identity in the certificate that the member last presented, even if it is now down.
+  // The fingerprint is empty if it has presented none since this process started. `member` may be
+  // this node itself.
   base::Principal principal_of(base::NodeId member);
 
   TlsFacts facts();

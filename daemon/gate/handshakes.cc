@@ -156,7 +156,8 @@ bool Handshakes::State::make_room(const Lane& lane) {
   Place* evicted = std::ranges::max_element(rivals, {}, waited)->second;
   if (evicted->waited(now) < kClientHadItsTime) {
     if (is_host_full) return false;
-    // Don't let a few hosts crowd out the rest. Evict the newest handshake, which has cost least.
+    // No handshake has stalled. To keep a few hosts from crowding out the rest, evict from the host
+    // that has the most handshakes. Choose its newest, on which the least work has been spent.
     const auto size = [](const auto& each) { return each.second.size(); };
     const Places& fullest = std::ranges::max_element(hosts, {}, size)->second;
     if (fullest.size() <= (of_host != hosts.end() ? of_host->second.size() : 0) + 1) return false;
@@ -188,7 +189,7 @@ void Handshakes::State::work_until_stopped() {
     std::unique_lock lock(mutex);
     changed.wait(lock, [this] { return stops || !waiting[0].empty() || !waiting[1].empty(); });
     if (stops) return;
-    // Anybody can claim to be a peer, so peers and clients alternate.
+    // Peers and clients take turns. Peers get no strict priority, as anybody can claim to be one.
     peers_had_turn = !waiting[1].empty() && (!peers_had_turn || waiting[0].empty());
     const HandshakeStep step = waiting[peers_had_turn].take();
     lock.unlock();

@@ -11,7 +11,8 @@ class NodeView {
   virtual const locks::LockTable& table() const = 0;
 
   bool rules_enabled() const { return table().meta().rules_enabled; }
-  // A4: only a certificate ban applies to a node, because all nodes may share a name or a group.
+  // A4: a node can be banned only by its certificate. All nodes may share a name or a group, so a
+  // ban of either could disconnect the whole cell.
   bool is_banned_node(const base::Principal& who) const {
     return rules_enabled() && table().rules().ban_of_node(who) != nullptr;
   }

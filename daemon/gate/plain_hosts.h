@@ -29,8 +29,8 @@ class PlainHosts {
     hosts_[name].seen = now;
   }
 
-  // Removes closed connections and old hosts. Each new client's status call gets here, so the scan
-  // runs less often the more connections there are. Otherwise connecting would take quadratic time.
+  // Removes closed connections and old hosts. Every new client's status call runs this, so scans
+  // are spaced out as connections grow in number. Otherwise N clients would cost O(N^2) time.
   const std::map<std::string, Host>& prune(base::Instant now) {
     if (now < next_walk_) return hosts_;
     next_walk_ = now;

@@ -87,7 +87,8 @@ std::optional<UnixNames::Ids> UnixNames::ids_of(int socket) const {
   ucred who{};
   socklen_t length = sizeof who;
   if (getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &length) != 0) return std::nullopt;
-  // A2: all unmapped users share the overflow uid. It proves nothing, even if it is the daemon's.
+  // A2: the kernel reports the overflow uid for every user outside this user namespace's mapping.
+  // That uid therefore identifies nobody, even if the daemon itself runs under it.
   if (who.uid == overflow_user_) return std::nullopt;
   Ids ids{who.uid, {}};
   length = 0;

@@ -81,8 +81,8 @@ std::optional<Answer> refuse_route(const Route* route, const Request& request) {
     return error_answer(404, "notFound", "there is no such route: /v1/openapi.json lists them");
   }
   if (route->method == (request.method == "HEAD" ? "GET" : request.method)) {
-    // Many clients omit Content-Type when there is no body. This is safe, because a browser's POST
-    // has an Origin header and was already rejected.
+    // A renewal without a body needs no Content-Type, which many clients omit then. A web page
+    // can't exploit this: a browser's POST has an Origin header, and was already rejected.
     if (route->handler == post_renew && request.body.empty()) return std::nullopt;
     return refuse_type(request);
   }
@@ -100,8 +100,8 @@ Answer refuse_bytes(const Fault& fault, const Request&) {
                       : error_answer(400, "invalidArgument", fault.why);
 }
 
-// A connection keeps the certificate of its handshake. The node closes it shortly before that
-// certificate expires, so that the client reconnects with its renewed one.
+// A connection keeps the client certificate from its handshake. The node closes the connection
+// shortly before that certificate expires, so that the client reconnects with a renewed one.
 bool is_near_expiry(const rpc::Proof& proof) {
   constexpr int64_t kCloseBeforeExpiryMs = 30'000;
   const int64_t soon_ms = static_cast<int64_t>(wall_clock_ms()) + kCloseBeforeExpiryMs;
@@ -118,7 +118,8 @@ kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
   }
 }
 
-// Adds the Holdfast-Leader header. Only for admitted callers, who can see addresses in /v1/status.
+// Adds the Holdfast-Leader header, which reveals the leader's address. Use it only for callers that
+// have passed refuse_caller(), since those can read the address from /v1/status anyway.
 Answer naming_leader(const CellView& view, Answer answer) {
   const auto leader = std::ranges::find(view.members, view.leader, &base::Member::id);
   if (view.leader == view.self || leader == view.members.end()) return answer;

@@ -1,4 +1,4 @@
-// The HTTP API (docs/http.md): its routes, and the checks that a request passes before routing.
+// The HTTP API (docs/http.md): its routes, and the checks that run before a request is routed.
 //
 // The API translates requests into calls on the capabilities that RPC clients use. It therefore
 // never accesses Node, and its only permission check is ClientService::check_entry().

@@ -35,7 +35,8 @@ class Canonical {
     number(value.size()).form_ += value;
     return *this;
   }
-  // The number includes a hash, so that reusing a seq doesn't return another request's response.
+  // The operation number includes a hash of the command, so that a client that reuses a seq for a
+  // different request doesn't get the first request's stored response.
   locks::OpId op(const SessionId& session, uint64_t seq) const {
     const uint64_t lowest = seq * kNumbersPerSeq;
     return {session.client, lowest + base::checksum(form_) % kNumbersPerSeq, lowest, {}};
@@ -49,7 +50,7 @@ uint64_t seq_of(const JsonPlace& body) {
   return body.required("seq").whole(1, kMaxSeq);
 }
 
-// Adds the JSON field's name to a validation error. A limit error is reported later, unchanged.
+// Throws a validation error with the JSON field's name. Limit errors are left to validate().
 void check_field(const JsonPlace& place, const locks::Refusal& refusal) {
   if (refusal && refusal->code == base::ErrorCode::kInvalidArgument) place.refuse(refusal->message);
 }
@@ -199,9 +200,9 @@ Change read_release(const JsonPlace& body, const SessionId& session) {
 Change read_cancel(const JsonPlace& body, const SessionId& session) {
   body.allow_fields({"seq"});
   const uint64_t seq = seq_of(body);
-  // The CancelWait itself does nothing, since its target has finished. The wait is cancelled by
-  // raising the lowest unanswered number (G7) to the last of this seq, which also covers an acquire
-  // with the same seq.
+  // The CancelWait is a no-op: its target, the session's opening command, has finished. What
+  // cancels the wait is the operation ID, which declares all numbers below `last` answered (G7).
+  // That covers the acquires with a lower seq, and an acquire with this seq.
   const uint64_t last = (seq + 1) * kNumbersPerSeq - 1;
   return {seq, {{session.client, last, last, {}}, locks::CancelWait{kOpeningNumber}}};
 }

@@ -36,7 +36,8 @@ kj::Promise<Outcome> Exchange::repeat(Whom whom, kj::Duration pause) {
           return kj::mv(outcome);
         }
         last_failure_ = error->message;
-        // An attempt that lasted this long had reached a leader, so this is a new outage.
+        // An attempt that was pending for longer than kRetryFor must have reached a leader. Its
+        // failure therefore begins a new outage, which gets a full retry period.
         const kj::TimePoint now = timer_.now();
         if (!failing_since_ || now - began > kRetryFor) failing_since_ = now;
         if (now - *failing_since_ >= kRetryFor) return Outcome(give_up());

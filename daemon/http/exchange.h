@@ -45,7 +45,7 @@ class Exchange {
   const ClientService& service() const { return service_; }
   kj::Timer& timer() { return timer_; }
 
-  // Runs `attempt`, and retries it on `notLeader` and `unavailable`, so it must be idempotent.
+  // Runs `attempt`, which must be idempotent: it is retried on `notLeader` and `unavailable`.
   // `wait_ms` extends the timeout for an attempt that blocks on purpose. Call once per exchange.
   kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, UpstreamConnections::Attempt attempt);
   // Runs `attempt` without retries. See UpstreamConnections::call().

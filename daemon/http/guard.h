@@ -16,7 +16,8 @@ std::optional<Answer> refuse_host(const Request& request, const std::vector<base
                                   const std::vector<std::string>& listed);
 // Rejects writes from browsers, which add an Origin header to every request except GET and HEAD.
 std::optional<Answer> refuse_origin(const Request& request);
-// Requires JSON for a POST. Forms can't send it, and scripts need a CORS preflight, which fails.
+// Requires the JSON content type for a POST. An HTML form can't send that type, and a script from
+// another origin would need a CORS preflight request, which this server rejects.
 std::optional<Answer> refuse_type(const Request& request);
 
 }  // namespace holdfast::daemon::http

@@ -8,8 +8,8 @@
 namespace holdfast::daemon::http {
 namespace {
 
-// True if no retry of the request can take effect: the rejection is recorded in the log, or the
-// request by itself exceeds the limit. Any other limit may reject one attempt and admit another.
+// True if no retry of a request that hit this limit can take effect, because the rejection is
+// recorded in the log or the request alone exceeds the limit. Other limits may admit a retry.
 bool is_final_limit(const base::Error& error) {
   constexpr std::string_view kFinal[] = {
       "clients",       "holds",           "holdsPerLease",   "keyBytes",       "keys",

@@ -1,6 +1,7 @@
 #include "daemon/http/parser.h"
 
-// Beast 1.74 asserts that a last chunk has five bytes, and aborts if an empty body is split there.
+// Beast 1.74 asserts that all five bytes of the final chunk have arrived. With assertions on, an
+// empty chunked body that is split across two reads would abort the process.
 #define BOOST_DISABLE_ASSERTS
 #include <boost/beast/http/basic_parser.hpp>
 #include <utility>
@@ -55,7 +56,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
     return !fault;
   }
 
-  // Returns 0 if the head is incomplete. A line without a CR also ends the head, which is rejected.
+  // Returns the head's size, or 0 if it is incomplete. A bare LF ends it too, and fails to parse.
   size_t head_size(std::string_view window) {
     for (size_t end = window.find('\n', searched_); end != window.npos;
          end = window.find('\n', end + 1)) {
@@ -73,7 +74,6 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
     if (content_length().value_or(0) > max_body_bytes_) fail_body_size();
   }
 
-  // Returns true if any input was consumed.
   bool feed_body(std::string_view& input) {
     if (input.empty()) return false;
     // Limiting the input size bounds a chunk's size line, and the trailer after the last chunk.

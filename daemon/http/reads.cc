@@ -73,7 +73,6 @@ std::string required_name(const Query& query) {
   return name;
 }
 
-// The query parameters for listing locks or keys.
 struct Listing {
   explicit Listing(const Exchange& exchange) {
     const Query query(exchange.request().query, {"prefix", "after", "limit", "stale"});
@@ -97,7 +96,6 @@ struct Listing {
   bool stale = false;
 };
 
-// The query parameters for reading one lock or key.
 struct Lookup {
   explicit Lookup(const Exchange& exchange) {
     const Query query(exchange.request().query, {"name", "stale"});
@@ -120,7 +118,8 @@ KeyValue key_in(wire::KeyValue::Reader pair) {
   return rpc::key_info(rpc::read_key(pair));
 }
 
-// Sorts policies by name. Those with the same name stay on one page, as `after` is only a name.
+// Writes one page of policies, sorted by name. Policies that share a name are never split across
+// pages, because the next request continues after that name and would skip the rest.
 Instead write_policies(JsonWriter& out, wire::Cell::PoliciesResults::Reader results,
                        const std::optional<std::string>& after, size_t limit) {
   std::multimap<std::string, std::pair<wire::PolicyInfo::Reader, bool>> by_name;
@@ -235,7 +234,7 @@ kj::Promise<Outcome> get_why(Exchange& exchange) {
       });
 }
 
-// Verification can't be stale, because a resource could then let a former holder write.
+// This route offers no stale read, which could confirm the token of a former holder.
 kj::Promise<Outcome> get_verify(Exchange& exchange) {
   const Query query(exchange.request().query, {"name", "token"});
   const std::string name = required_name(query);

@@ -82,7 +82,7 @@ class Renewals {
     return open;
   }
 
-  // The call omits the client ID. Only a lease bound to its client needs it, and no HTTP lease is.
+  // Omits the client ID, which only leases that are bound to a client need. HTTP leases never are.
   kj::Promise<void> renew(std::vector<Entry*> asked) {
     const auto count = static_cast<unsigned>(asked.size());
     auto request = cell_.renewRequest(capnp::MessageSize{uint64_t{16} + count, 0});
@@ -117,9 +117,10 @@ class Renewals {
     return unless_held_up(kj::joinPromises(calls.releaseAsArray()));
   }
 
-  // G11: a renewal call waits for a disk write if one of its leases is expiring (L3) or has a
-  // checkpoint (L5), and must not delay the other sessions. The leader confirms calls in order, so
-  // if a later, empty renewal finishes first, `sent` is waiting for a disk and not for the network.
+  // G11: waits for `sent`, but stops waiting if it is blocked on a disk write, so that it doesn't
+  // delay the other sessions. That happens if one of its leases is expiring (L3) or has a
+  // checkpoint (L5). The leader confirms calls in order, so if a later, empty renewal finishes
+  // first, `sent` is waiting for a disk and not for the network.
   kj::Promise<void> unless_held_up(kj::Promise<void> sent) {
     return sent.exclusiveJoin(
         renew({}).then([this] { return exchange_.timer().afterDelay(kWaitForDisks); }));

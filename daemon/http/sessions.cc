@@ -32,7 +32,8 @@ constexpr auto kLookForWaitEvery = 50 * kj::MILLISECONDS;
 // Part of the protocol: the Go, Node and Java clients match this prefix of the message.
 constexpr std::string_view kOtherCellPrefix = "the session belongs to cell ";
 
-// G4: less than the TTL, because the client's monotonic clock may drift, and NTP may slew it.
+// G4: how long a client may rely on a renewal. This is less than the TTL, because the client's
+// monotonic clock may drift, and NTP may slew it.
 constexpr uint64_t valid_for_ms(uint64_t ttl_ms) {
   return ttl_ms * (1000 - 2 * base::kDriftPerMille - rpc::kMaxSlewPerMille) / 1000;
 }
@@ -45,13 +46,13 @@ SessionId session_of(const Exchange& exchange) {
   return *id;
 }
 
-// A7: the cell reports a client as unknown to every identity other than the client's own.
+// A7: the error that replaces unknownClient when the caller doesn't own the session's client.
 base::Error of_another_name() {
   return {
       ErrorCode::kPermissionDenied, "the session belongs to another authenticated identity", {}};
 }
 
-// M1: the state machine's messages are stored and can't change, so they are reworded here.
+// Rewords an error for HTTP clients. The state machine's messages are stored and can't change (M1).
 std::string why_not_granted(const base::Error& error) {
   if (error.code == ErrorCode::kDeadlock) return error.message;
   const std::string lock = base::error_detail(error, "lock");
@@ -173,7 +174,8 @@ TxnResult txn_result(const locks::Txn& asked, const locks::TxnDone& done) {
   return result;
 }
 
-// Detects a hash collision: two requests with the same seq may then share a stored response.
+// Whether the response has the shape that the command expects. It may not if two different requests
+// with the same seq have the same hash, and so share one stored response.
 bool answer_fits(const locks::Body& body, const locks::Answer& answer) {
   if (const auto* acquire = std::get_if<locks::Acquire>(&body)) {
     const auto* granted = std::get_if<locks::Granted>(&answer);
@@ -233,16 +235,18 @@ class SessionCall {
     return change_ ? std::get_if<Body>(&change_->command.body) : nullptr;
   }
 
-  // A change is normally sent along with the renewal: if the lease is gone, a command that names it
-  // fails too. But access rules also block the renewal of a live lease with a forbidden hold (A8).
-  // apply() doesn't check that, so the command must wait for the renewal, unless it is a release.
+  // Whether the change may be sent only after the renewal has succeeded. Usually both are sent at
+  // once, since a command that names an expired lease fails anyway. A transaction need not name the
+  // lease, so it waits. With access rules, every change but a release waits: the rules block the
+  // renewal of a live lease that has a forbidden hold (A8), and apply() doesn't check for that.
   bool must_wait_for_renewal() const {
     if (body_as<locks::Release>()) return false;
     return body_as<locks::Txn>() || exchange_.service().view().has_rules;
   }
 
-  // An early acquire (A8) doesn't wait for the renewal, because the leader checks the lease's holds
-  // itself. If the leader drops it, the next attempt waits. A remote node may not know `isEarly`.
+  // An early acquire (A8) is sent along with the renewal even under access rules, because the
+  // leader then checks the lease's holds itself. Only the first attempt is early, in case the
+  // leader drops it, and only if this node is the leader: another node may not know `isEarly`.
   bool may_go_early(const UpstreamCell& cell) const {
     return body_as<locks::Acquire>() && !went_early_ && cell.is_local &&
            exchange_.service().view().takes_early_acquires;
@@ -281,7 +285,7 @@ class SessionCall {
     return has_room_ = true;
   }
 
-  // A8: a hold that the access rules now forbid blocks renewals, so renew again after the release.
+  // A8: a forbidden hold made the renewal fail. The release may remove that hold, so renew again.
   kj::Promise<Outcome> renew_after_release(UpstreamCell& cell, kj::Promise<CommandResponse> sent) {
     return sent
         .then([this, &cell](CommandResponse&& results) {
@@ -338,7 +342,8 @@ class SessionCall {
                        {}};
   }
 
-  // Status 410 means that the session has ended, so avoid it if a put names another, dead lease.
+  // A put that names some other, expired lease fails with leaseNotFound. Report that as a conflict,
+  // because its usual status, 410, would tell the client that its own session has ended.
   kj::Promise<Outcome> refuse_change(UpstreamCell& cell, const base::Error& refusal) {
     if (refusal.code != ErrorCode::kLeaseNotFound || !body_as<locks::Txn>())
       return Outcome(refusal);
@@ -454,7 +459,8 @@ kj::Promise<Outcome> attempt_close(UpstreamCell& cell, const SessionId& session)
       .then([&cell, session](locks::Answer&& answer) -> kj::Promise<Outcome> {
         const auto* error = std::get_if<base::Error>(&answer);
         if (error == nullptr || error->code != ErrorCode::kUnknownClient) return gone_unless(error);
-        // The client record expired after its lease, or has another owner. The lease shows which.
+        // Either the lease and then the client record have expired, or the client belongs to
+        // another identity. In the second case the lease still exists.
         return read_own_lease(cell, session).then([](LeaseResponse&& read) {
           const base::Error why =
               read.hasError() ? rpc::read_error(read.getError()) : of_another_name();
@@ -473,7 +479,7 @@ base::Error BatchRoom::refusal() {
 
 kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& session, Change change,
                                      BatchRoom& room) {
-  // The leader reports a queued acquire itself. This timeout is only for a leader of release 0.5.
+  // The leader responds as soon as an acquire is queued. Only a 0.5 leader needs this timeout.
   change.wait_ms = std::min(change.wait_ms, kShortestWaitMs);
   return call_session(exchange, session, std::move(change), &room);
 }
@@ -485,8 +491,8 @@ rpc::JsonValue body_of(const Exchange& exchange) {
   return rpc::parse_json(is_empty ? std::string_view("{}") : body, "the body");
 }
 
-// Client and lease IDs are unique only within a cell, so here they may belong to another program.
-// Clients recognize this error by the prefix of its message (docs/http.md).
+// Rejects a session of another cell, whose client and lease IDs may be another program's in this
+// cell. Clients recognize this error by the prefix of its message (docs/http.md).
 Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
   const uint64_t cell = exchange.service().view().cell;
   if (cell == session.cell) return std::nullopt;

@@ -31,7 +31,7 @@ struct BatchRoom {
   size_t holds = 0;
 };
 
-// Executes a change as its own route would, but at low priority and without waiting for a lock.
+// Executes one change of a batch, at low priority. An acquire that must wait returns `queued`.
 kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& session, Change change,
                                      BatchRoom& room);
 
@@ -41,8 +41,8 @@ using LeaseResponse = capnp::Response<wire::Cell::LeaseResults>;
 
 rpc::JsonValue body_of(const Exchange& exchange);
 locks::Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session);
-// Reads the session's lease. Call it only after the leader behind `cell` has responded to the same
-// request. It has applied the change by then, so a stale read suffices and saves a confirm round.
+// Reads the session's lease. Call it only after the leader behind `cell` has responded to the
+// renewal or change. That node is then current, so a stale read suffices and saves a confirm round.
 kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session,
                                           bool has_priority = true);
 // How much longer than kRetryForMs a renewal may wait for a slow leader. Only clients that run

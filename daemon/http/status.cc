@@ -17,7 +17,7 @@ class Survey {
  public:
   Survey(Exchange& exchange, bool is_alone) : exchange_(exchange), is_alone_(is_alone) {}
 
-  // Queries all members at once, since nodes that were queried earlier would appear to lag.
+  // Queries all members at once. If queried in turn, the earlier ones would appear to lag.
   kj::Promise<Outcome> run() {
     const CellView view = exchange_.service().view();
     kj::Vector<kj::Promise<void>> asked;

@@ -22,13 +22,13 @@ namespace holdfast::daemon::http {
 // These limits stay below the 4096 client capabilities that a node allows per connection.
 constexpr size_t kMaxCallsPerUpstream = 2048;
 constexpr size_t kMaxRecordsPerUpstream = 1024;
-// A node stops reading from a connection whose pending calls are too large. A call therefore counts
-// as one additional call for every kBytesPerCall bytes.
+// A node stops reading from a connection whose pending calls are too large in total. To stay below
+// that limit, every kBytesPerCall bytes of a call count as one more toward kMaxCallsPerUpstream.
 constexpr size_t kBytesPerCall = 4096;
 constexpr int64_t kIdleUpstreamMs = 60'000;
 static_assert(kMaxCallsPerUpstream * kBytesPerCall + kMaxBodyBytes < rpc::kMaxUnansweredCallBytes);
 
-// A Cell capability with a cache of ClientRecord capabilities: each costs as much as a command.
+// A Cell capability and its cached ClientRecords. Obtaining a record costs as much as a command.
 struct UpstreamCell {
   operator wire::Cell::Client&() { return capability; }
   wire::ClientRecord::Client& record_of(base::ClientId client);

@@ -14,8 +14,8 @@ std::shared_ptr<AnswerQueue::Lane> AnswerQueue::urgent_lane(
 
 bool AnswerQueue::has_room(Lane& lane) const {
   if (std::exchange(lane.turn, turn_) != turn_) lane.built_bytes = 0;
-  // A congested connection may have stopped reading, and resumes only at half the watermark. So add
-  // nothing until its queue has drained that far.
+  // A congested connection stops reading requests until its write queue has drained to half the
+  // watermark. Build no response above that level, or the connection might never resume reading.
   const size_t queued = lane.connection->queued_bytes();
   return spent_ < kAnswerBudget && lane.connection->open() &&
          queued <= rpc::kWriteWatermarkBytes / 2 &&

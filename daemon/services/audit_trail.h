@@ -1,6 +1,7 @@
 // Writes administrative actions to the audit log (gate/audit.h) as their events are applied.
 //
-// Every node logs them. Logging on the response would miss a caller that disconnects first.
+// Every node logs each action. If an action were logged only with its response, a caller could
+// avoid the audit log by disconnecting first.
 #pragma once
 
 #include "lockcore/locks/lock_table.h"

@@ -30,8 +30,8 @@ namespace {
 
 namespace codec = locks::codec;
 
-// Limits on a connection's capabilities, since attach() or a rejected open costs the caller
-// nothing. Leases above the limit get no capability, and are renewed and closed by ID.
+// Limits on a connection's capabilities, which a caller could otherwise pile up with attach() or
+// rejected opens. Leases above the limit get no capability, and are renewed and closed by ID.
 constexpr size_t kMaxClientsPerConnection = 4096;
 constexpr size_t kMaxLeasesPerConnection = 100'000;
 

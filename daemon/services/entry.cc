@@ -21,8 +21,8 @@ void check_entry(NodeAccess& access, const Caller& caller) {
     kj::throwFatalException(KJ_EXCEPTION(
         OVERLOADED, "the user database on the node's machine isn't responding: try again later"));
   }
-  // Nodes connect here to relay calls and to join, so only a certificate ban keeps them out. A ban
-  // of their name is still checked on each call that they make for themselves.
+  // Nodes connect as clients to relay calls and to join, so only a ban of its certificate rejects a
+  // node's connection. A ban of its name still applies to each call that it makes for itself.
   const bool is_banned =
       caller.is_node() && !caller.is_passed_on()
           ? access.is_banned_node(proof.principal)

@@ -20,7 +20,8 @@ constexpr auto kBanUnderWayAtMost = base::Duration::from_ms(30'000);
 std::vector<std::string> bannable_words(const NodeAccess& access, const base::Principal& node) {
   std::vector<std::string> words = node.groups;
   words.push_back(node.name);
-  // At feature levels through kRulesLevel, older nodes also disconnect for a name or group ban.
+  // Up to kRulesLevel the cell may have older nodes, which also disconnect a peer whose name or
+  // group is banned. Above that level, only certificate bans disconnect a node.
   if (access.node().replica().config().level > base::kRulesLevel) {
     std::erase_if(words, [](const std::string& word) { return !base::is_certificate(word); });
   }

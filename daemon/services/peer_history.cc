@@ -8,7 +8,7 @@
 namespace holdfast::daemon {
 namespace {
 
-// With these limits, the marks cover at least eight minutes.
+// A mark records when a slot was known to be chosen. The marks cover at least eight minutes.
 constexpr auto kBetweenMarks = base::Duration::from_ms(500);
 constexpr size_t kMaxMarks = 1000;
 
@@ -17,7 +17,8 @@ constexpr size_t kMaxMarks = 1000;
 void PeerHistory::on_linked(base::NodeId peer, uint64_t process_nonce, base::Instant now) {
   Peer& known = peers_.try_emplace(peer, Peer{now}).first->second;
   if (known.process_nonce != process_nonce) known = {now, process_nonce, known.has_joined};
-  // A new link has had no chance to respond yet, so restart the silence timer, but only once.
+  // Give the peer time to respond on its new link by restarting the silence timer. Do so only once
+  // per silence, or a peer that keeps reconnecting without responding would never be reported.
   if (known.linked_at <= known.alive_at) known.linked_at = now;
 }
 
@@ -38,8 +39,8 @@ void PeerHistory::complete(Facts& facts, base::Instant awake_since, base::Instan
   }
   if (std::exchange(leads_in_, facts.leads_in) != facts.leads_in) leads_since_ = now;
   if (facts.applied < facts.chosen) facts.behind_for = behind_for(facts.applied, awake_since, now);
-  // During bootstrap there are no members yet. If a peer's nonce were dropped then, its first
-  // reconnect would look like a restart, and hide its lag.
+  // Forget former members, but not during bootstrap, when the member list is still empty. Without
+  // its stored nonce, a peer's first reconnect would look like a restart, and hide its lag.
   std::erase_if(peers_, [&](const auto& peer) {
     return facts.is_founded && facts.config.find(peer.first) == nullptr;
   });

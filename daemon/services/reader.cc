@@ -33,7 +33,7 @@ bool Reader::may_see(const base::EventRow& event) const {
   if (event.type == base::EventType::kMember) return false;
   if (event.type == base::EventType::kPolicy) {
     const std::string_view cause = event.cause;
-    // A quota's name may be a user's identity.
+    // Only administrators see quota events, because a quota's name may be a user's identity.
     if (cause.starts_with("quota")) return false;
     if (cause.starts_with("rule") || cause == "refused")
       return rights_.may(Right::kAdmin, event.name);

@@ -118,7 +118,8 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
 // other connections and reuses its reservation. Returns null if neither is possible.
 std::shared_ptr<void> Relay::find_place(base::NodeId member) {
   upstreams_.remove_if([](const Upstream& upstream) { return upstream.place == nullptr; });
-  // Replace the newest: the client waits on its oldest connection, and has abandoned the rest.
+  // Prefer to close the newest connection to `member`. The client is still waiting on its oldest
+  // connection, and has abandoned the later ones.
   auto replaced = std::ranges::find(upstreams_, member, &Upstream::member);
   const auto count = static_cast<size_t>(std::ranges::count(upstreams_, member, &Upstream::member));
   if (count < rpc::kMaxRelayedPerMember) {
@@ -165,9 +166,10 @@ kj::Promise<void> Relay::open(Upstream& upstream, kj::Promise<kj::Own<rpc::Buffe
       });
 }
 
-// G11: every retry of an HTTP client uses the same connection, so TCP must close one that a
-// firewall has dropped. But if the member is distant or paused, reconnecting would only cost time.
-// So the TCP timeout is kept longer than the age of the last query that the member responded to.
+// G11: keeps adjusting the TCP timeout of a relay connection. All retries of an HTTP client use
+// this connection, so TCP must close it if a firewall silently drops its packets. But if the member
+// is only distant or paused, reconnecting would waste time. So the timeout is kept longer than the
+// age of the last peer query that the member responded to.
 kj::Promise<void> Relay::limit_silence(Upstream& upstream) {
   constexpr int kUpdateEveryMs = 500;
   constexpr int kJitterMs = 1'000;

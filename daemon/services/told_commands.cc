@@ -135,8 +135,8 @@ class ToldCommands {
     open_.erase(uint64_t{asked.tag});
   }
 
-  // Backpressure, as for RPC calls: stop reading from a client that outpaces the log. That delays
-  // its renewals too, so keep reading while the total for all connections is small.
+  // Backpressure, as for RPC calls: stop reading from a client with too many bytes of pending
+  // commands. That also delays its renewals, so do it only if all connections' total is large too.
   void set_open_bytes(size_t bytes) {
     size_t& of_all = access_.told_bytes();
     of_all = of_all + bytes - std::exchange(open_bytes_, bytes);

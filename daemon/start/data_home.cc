@@ -15,7 +15,6 @@ namespace {
 
 constexpr const char* kHomeNote = "/data-elsewhere";
 
-// Returns the data directory that is recorded in `dir`, if any.
 std::optional<std::string> noted_home(const std::string& dir) {
   std::error_code error;
   if (!std::filesystem::is_directory(dir, error)) return std::nullopt;

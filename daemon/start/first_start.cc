@@ -68,12 +68,13 @@ std::string contents_of(const locks::LockTable& table) {
   return text;
 }
 
-// Whether the cell has never had another member. A forced or restored cell needs its own check.
+// Whether the cell has only ever had this one member. This can also be true of a forced or restored
+// cell, so callers that must keep those check goes_on_from_another().
 bool is_alone(const Found& found) {
   const base::RecoveredLog& log = found.opened.recovered;
   const base::Config& recorded = found.opened.table.config();
-  // log.db also has membership changes, but not the removed members, so prefer state.db's
-  // configuration.
+  // Only state.db's configuration lists the removed members, so prefer it. If log.db has a newer
+  // one, the membership has changed, and the cell doesn't count as single-node.
   if (log.config.version > std::max(base::ConfigVersion{1}, recorded.version)) return false;
   const base::Config& cell = recorded.version ? recorded : log.config;
   return log.founding == base::FoundingState::kFounded && cell.removed.empty() &&
@@ -161,8 +162,9 @@ std::string put_aside_if_unused(const Config& former) {
   }
 }
 
-// Handles `dir`, which the node may have used before its data directory changed. It never serves
-// from there, and throws rather than abandon a cell in use. Returns the last revision issued there.
+// Checks `dir`, which may have been this node's data directory earlier, and returns the last
+// revision issued there. If the node is about to start without data, an unused cell in `dir` is
+// archived, and a cell in use makes this throw.
 base::Revision leave_former_directory(const Config& config, const std::string& dir) {
   if (dir.empty() || !has_data(dir)) return {};
   const bool is_in_question = !has_data(config.data_dir) && !is_data_home_noted(config) &&

@@ -1,9 +1,9 @@
 // Handles the first start of a node after it has been configured.
 //
-// A package starts the daemon before it is configured, so it bootstraps a single-node cell. Once it
-// is configured for another cell, the first must not keep running, since both would grant the same
-// locks. If the first cell is unused, its files are archived, and the next cell's revisions start
-// above its own. If it is in use, the operator must decide what happens to it.
+// A package starts the daemon before it is configured, so the daemon bootstraps a single-node cell.
+// Once the node is configured for another cell, the single-node cell must stop, or the two cells
+// would grant the same locks. If it is unused, its files are archived, and the new cell's revisions
+// start above its last one. If it is in use, the operator must decide what happens to it.
 #pragma once
 
 #include "daemon/config/config.h"

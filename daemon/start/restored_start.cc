@@ -65,7 +65,7 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
     listen();
     questions_.onEmpty().wait(loop_.wait_scope());
     for (const auto& [id, cell] : cells_) {
-      // A majority without a leader is in the middle of an election.
+      // A running majority counts as serving even without a leader, since it will soon elect one.
       const bool serves = cell.has_leader || cell.voters_up.size() > cell.voters / 2;
       if (cell.shares_an_address && (serves || cell.voters == 0)) {
         return fmt::format("cell {:016x} {} at {}", id.value,

@@ -1,7 +1,8 @@
 // Checks, at the first start of a restored node, that the old cell is no longer running (S5).
 //
-// An operator may restore a backup to repair one dead node while the others are still serving. If
-// the restored cell ever had a leader, it would shut them down. So its nodes check before voting.
+// An operator may restore a backup to repair one dead node while the others are still serving. Once
+// the restored cell elected a leader, it would shut those nodes down. So a restored node runs this
+// check before its first vote.
 //
 // A backup doesn't list its cell's first members. So the node queries the addresses that it was
 // given, and listens briefly: if it has taken a member's address, the old nodes will connect to it.

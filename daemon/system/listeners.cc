@@ -121,7 +121,7 @@ void Listeners::wait_for(const rpc::Address& address, const std::string& why) {
            {{"address", address.text()}, {"reason", why}});
 }
 
-// Warns if the name resolves to 127.0.1.1. widen() won't warn if all known peers are local.
+// Warns if the name resolves to 127.0.1.1. widen() warns too, but only once a peer is remote.
 void Listeners::warn_of_own_name(const rpc::Address& name, const Sockets& loopback) const {
   const auto is_own_name = [](const rpc::SocketAddress& socket) {
     return socket.text().starts_with("127.0.1.1:");

@@ -87,7 +87,8 @@ void write_log_line(std::string_view line) {
   }
   writer.unwritten_bytes += writer.lines.emplace_back(line).size();
   writer.changed.notify_all();
-  // For a file, wait briefly so that a crash can't lose the line, unless the disk lags (G11).
+  // If stderr is a file, wait briefly for the write, so that a crash can't lose the line. Don't
+  // wait if earlier lines are still unwritten: a slow disk must not delay renewals (G11).
   if (!writer.is_file || writer.unwritten_bytes > line.size()) return;
   writer.changed.wait_for(lock, kFileLineWithin, [&] { return writer.unwritten_bytes == 0; });
 }

@@ -24,7 +24,7 @@ function headline({ status, failure }) {
   const cell = status.cell ? `Cell ${status.cell}` : "The cell is not bootstrapped yet";
   const margin = status.mayFail === 0 ? "no more nodes may fail"
     : `${status.mayFail} more ${status.mayFail === 1 ? "node" : "nodes"} may fail`;
-  // Without a leader the margin is unknown: this node may be cut off while the others serve.
+  // Omit mayFail without a leader: this node may be cut off while the others are serving.
   return [verdict, " ", element("small", {}, cell, status.leader ? `: ${margin}.` : ".")];
 }
 
@@ -70,7 +70,7 @@ export function health(view) {
 }
 
 function nodeRow(node, findings) {
-  // An unreachable node without a finding is unreachable only from the responding node.
+  // An unreachable node with no finding isn't shown as faulty: only the responding node misses it.
   const grade = node.role === "unreachable" && findings.length === 0 ? "quiet" : gradeOf(findings);
   const known = [[element("span", { class: grade, "aria-hidden": true }, "● "), `${node.id}`],
     text(node.address), node.role === "leader" ? element("b", {}, "leader") : node.role];

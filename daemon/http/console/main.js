@@ -26,7 +26,8 @@ const isSilence = (error) => error instanceof TypeError || error instanceof DOME
 
 async function look() {
   const status = await get("status");
-  // Behind a load balancer or `lockctl console`, the responding node may not have served this page.
+  // Behind a load balancer or `lockctl console`, an older node than the one that served this page
+  // may respond. Its status has no findings.
   if (!status.findings) throw new Error("The responding node runs an older version. Reload.");
   const next = { status, identity: await get("whoami"), staleMs: null };
   const read = async (route, query = {}) => {
