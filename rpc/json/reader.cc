@@ -22,7 +22,7 @@ class TreeBuilder {
   bool boolean(bool value) { return add({JsonKind::kFlag, value ? 1U : 0U}); }
   bool number_integer(int64_t value) { return number_float(static_cast<double>(value), {}); }
   bool number_unsigned(uint64_t value) { return add({JsonKind::kWhole, value}); }
-  // Some encoders write 30000.0 or 3e4. From 2^53 on, such a number may have been rounded.
+  // Accepts integers written as 30000.0 or 3e4, but only below 2^53: larger ones may be rounded.
   bool number_float(double value, const std::string&) {
     const bool is_whole = value >= 0 && value < 0x1p53 && std::floor(value) == value;
     return is_whole ? number_unsigned(static_cast<uint64_t>(value)) : add({JsonKind::kOtherNumber});

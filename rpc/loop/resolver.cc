@@ -24,8 +24,8 @@ kj::Exception not_found(const Address& address, const std::string& why) {
           kj::str("the name ", address.host, " can't be looked up: ", why)};
 }
 
-// With "hosts: dns files", getaddrinfo() reports the last source's "not known" even if the name
-// servers are down. This function asks them directly whether the name doesn't exist.
+// Returns true if the name servers confirm that `host` doesn't exist. getaddrinfo() can't tell:
+// with "hosts: dns files" in nsswitch.conf, it reports "not known" even if they are down.
 bool name_servers_deny(const std::string& host) {
   std::array<unsigned char, NS_PACKETSZ> answer;
   const int size = res_search(host.c_str(), ns_c_in, ns_t_a, answer.data(), NS_PACKETSZ);

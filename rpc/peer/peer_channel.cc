@@ -28,7 +28,8 @@ void fill_delivery(std::span<const paxos::Message> messages, capnp::MessageBuild
   for (unsigned i = 0; i < list.size(); ++i) fill_message(messages[i], list[i]);
 }
 
-// A ClockReply must not overtake the other two, or the peer would think them lost (AwaitedReply).
+// Whether short messages may overtake this one. ClockReply is included to keep it behind fetch and
+// snapshot replies: if it arrived first, the peer would consider those lost (AwaitedReply).
 bool is_catch_up(const paxos::Message& message) {
   return std::holds_alternative<paxos::FetchReply>(message) ||
          std::holds_alternative<paxos::SnapshotReply>(message) ||

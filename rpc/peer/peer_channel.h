@@ -34,8 +34,8 @@ class PeerChannel {
   PeerChannel(MessageNetwork& network, base::NodeId peer, Events events)
       : network_(network), peer_(peer), events_(std::move(events)) {}
 
-  // Called by the connecting side once it has accepted a hello with `twoWay`. The other side sends
-  // nothing until it learns of this, because its hello might still be rejected (P10).
+  // Called by the connecting node once it has accepted a hello with `twoWay`. Until this call, the
+  // other node sends no messages here, because its hello might still be rejected (P10).
   void open_both_ways();
   bool is_two_way() const { return is_two_way_; }
   bool is_silent(base::Instant now) const { return window_.is_silent(now); }

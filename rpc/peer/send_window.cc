@@ -10,7 +10,7 @@ constexpr auto kBusyPeerDelay = base::Duration::from_ms(25);
 constexpr auto kLongestRoundTrip = base::Duration::from_ms(1'500);
 constexpr auto kSilentAfter = base::Duration::from_ms(500);
 constexpr int64_t kLateRoundTrips = 4;
-// The limit per millisecond of round trip. It bounds the data in flight if a fast link turns slow.
+// The largest window per millisecond of round trip. It bounds the backlog if a fast link slows.
 constexpr size_t kWindowBytesPerMs = 256 * 1024;
 constexpr size_t kStepsPerWindow = 16;
 constexpr size_t kMinStepBytes = kMinPeerWindowBytes / 4;
@@ -52,8 +52,9 @@ uint64_t SendWindow::mark(base::Instant now) {
 void SendWindow::on_receipt(uint64_t mark, base::Instant now) {
   const auto found = std::ranges::find(marks_, mark, &Mark::sent);
   if (found == marks_.end()) return;
-  // A mark behind a large window includes queueing delay, so it must not raise the round trip, or
-  // the window would grow without bound. If it is very late, the link has become slower: remeasure.
+  // If much data was in flight ahead of the mark, its delay includes queueing. Such a sample may
+  // only lower the round trip estimate, or the window would grow without bound. If the receipt is
+  // very late, the link has become slower, so shrink the window and measure the round trip again.
   const base::Duration took = now - found->at;
   round_trip_ = std::min(took, found->is_unhindered ? kLongestRoundTrip : round_trip_);
   const bool is_late = took > (round_trip_ + kBusyPeerDelay) * kLateRoundTrips;

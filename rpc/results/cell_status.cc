@@ -177,7 +177,8 @@ class FindingMerge {
              error.second.find(kFullNodeRefusal) != std::string::npos;
     });
   }
-  // The querying node may itself be cut off, so it counts only refused connections as down.
+  // Whether a majority of the voters is down. If a node ran the queries, it may itself be cut off,
+  // so a voter then counts as down only if its host refused the connection.
   bool is_majority_away() const {
     if (vantage_.asker == 0) return answering_voters() < quorum();
     const auto may_be_up = [](const NodeStatus& node) {

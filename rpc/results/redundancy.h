@@ -14,7 +14,8 @@ namespace holdfast::rpc {
 
 using BrokenLinks = std::set<std::pair<uint64_t, uint64_t>>;
 
-// How far the largest group of healthy (`fit`) voters without a broken link exceeds a quorum.
+// Finds the largest group of healthy (`fit`) voters that can all reach each other, and returns by
+// how many voters it exceeds a quorum.
 size_t voters_to_spare(const std::set<uint64_t>& fit, const BrokenLinks& broken, size_t voters);
 
 // Returns a finding if the cell has several members, but too few voters to survive a failure.

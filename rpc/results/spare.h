@@ -11,7 +11,7 @@ namespace holdfast {
 
 template <size_t kWords = 8>
 struct Spare {
-  // A new numeric field replaces the first word. An older program sets it to zero.
+  // A new numeric field takes the place of the first word, which older programs set to zero.
   std::array<uint64_t, kWords> words = {};
   // Holds new strings, lists and callbacks. An older program copies and frees them opaquely.
   std::shared_ptr<const void> more = {};

@@ -13,7 +13,7 @@
 
 namespace holdfast::rpc {
 
-// Each overload writes fields into an object that the caller has opened, and may add to.
+// Each overload writes fields into an object that the caller has opened, and leaves it open.
 // `estimates` has the estimated remaining wait of each waiter.
 void write_fields(JsonWriter& out, const LockInfo& lock,
                   const std::vector<std::optional<milliseconds>>& estimates = {});

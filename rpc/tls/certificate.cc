@@ -34,7 +34,6 @@ std::vector<std::string> name_fields(const X509_NAME* name, int kind) {
   return fields;
 }
 
-// Returns the subject alternative names of one kind, in order.
 std::vector<std::string> alternative_names_of(X509& certificate, int wanted) {
   const Owned<GENERAL_NAMES, GENERAL_NAMES_free> names(static_cast<GENERAL_NAMES*>(
       X509_get_ext_d2i(&certificate, NID_subject_alt_name, nullptr, nullptr)));
@@ -131,7 +130,7 @@ std::vector<Signature> other_pss_signatures(const Signature& signature, const EV
   return others;
 }
 
-// Returns at least 1, because 0 means "never expires" in a Proof.
+// Converts to unix ms. The result is at least 1, because 0 means "never expires" in a Proof.
 int64_t unix_ms_of(const ASN1_TIME* time) {
   std::tm parts{};
   if (ASN1_TIME_to_tm(time, &parts) != 1) return 1;

@@ -18,8 +18,8 @@ void wait_for_openssl_users() {
 }
 
 #if OPENSSL_VERSION_MAJOR >= 4
-// OpenSSL 4 has no exit handlers. It cleans up in its library's destructor, if the program has
-// asked for that. This priority runs us before that, but after this library's global destructors.
+// OpenSSL 4 has no exit handlers. It cleans up in its library's destructor, if the program asked
+// for that. Priority 101 runs this function before that cleanup, but after our global destructors.
 [[gnu::destructor(101)]] void leave_openssl() {
   wait_for_openssl_users();
 }

@@ -160,8 +160,9 @@ void TlsSession::judge_other_side() {
     return refuse(why);
   }
   const bool is_node = !is_server() || std::ranges::count(node_names_, name) != 0;
-  // A11 ignores dates only for a certificate known to be a node's. A client knows only the default
-  // name: any other may belong to a web server whose key was discarded when it expired.
+  // A11: validity dates are ignored only for a certificate that is known to be a node's. A client
+  // doesn't know node-names, so it exempts only kNodeName. A certificate with any other name may be
+  // a web server's, whose key is no longer protected once it has expired.
   const bool has_dates = node_names_.empty() && !is_server() ? name != kNodeName : !is_node;
   const int64_t now_ms = system_time_ms();
   if (has_dates && now_ms < read.begins_ms) {
@@ -180,7 +181,8 @@ void TlsSession::judge_other_side() {
   proof_.notice_ms = notice_ms;
   proof_.has_node_name = is_node;
   proof_.ends_with_ca = read.expires_ms < own.expires_ms;
-  // A certificate that is itself listed in cacert is trusted only in that exact encoding.
+  // A node adds the certificate's other fingerprints, so that re-encoding it can't evade a ban. One
+  // that is itself listed in cacert has no others, since it is trusted only in that encoding.
   if (node_names_.empty() || sk_X509_num(chain) < 2) return;
   for (std::string& form : other_fingerprints(*shown, *sk_X509_value(chain, 1))) {
     proof_.principal.groups.push_back(std::move(form));

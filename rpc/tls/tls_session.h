@@ -27,7 +27,6 @@ inline constexpr std::string_view kPeerProtocol = "holdfast-peer";
 // this keeps it from mistaking another server with the same host and CA for a node.
 inline constexpr std::string_view kClientProtocol = "holdfast";
 
-// Encodes one protocol as an ALPN list.
 inline std::string protocol_list(std::string_view protocol) {
   return static_cast<char>(protocol.size()) + std::string(protocol);
 }
@@ -59,9 +58,9 @@ class TlsSession {
   bool is_server() const { return role_ == Role::kServer; }
   State state() const { return state_; }
   const std::string& failure() const { return failure_; }  // when kFailed
-  // The other side's proof, once the session is open. A server completes the handshake with any
-  // client certificate, so that it can send a readable error: a TLS 1.3 client finishes before it
-  // is verified.
+  // The other side's proof, once the session is open. A server completes the handshake even with an
+  // invalid client certificate, so that it can then send a readable error. A TLS 1.3 client
+  // finishes its handshake before the server verifies it, so the handshake can't report the error.
   const Proof& proof() const { return proof_; }
 
  private:

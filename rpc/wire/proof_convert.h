@@ -1,4 +1,4 @@
-// Converts proofs to and from the wire format, and encodes the errors with which `enter` rejects.
+// Converts proofs to and from the wire format, and encodes the errors that reject a connection.
 #pragma once
 
 #include <kj/exception.h>
