@@ -84,7 +84,8 @@ func cellOfSession(session string) string {
 	return id
 }
 
-// finalCodes maps the cell's own rejections to their statuses, which a proxy may also send.
+// finalCodes maps the error codes of the cell's own rejections to their HTTP statuses. Both must
+// match, because a proxy may send the same statuses.
 var finalCodes = map[string]int{
 	"invalidArgument": 400, "permissionDenied": 403, "unauthenticated": 403, "notFound": 404,
 	"wouldBlock": 409, "lockDelay": 409, "deadlock": 409, "notHeld": 409, "cancelled": 409,
@@ -98,7 +99,8 @@ func readAnswer(r request, status int, body []byte, wrongCell error) (*answer, e
 	got := &answer{}
 	err := json.Unmarshal(body, got)
 	if r.path == batchPath && len(got.Results) > 0 {
-		// Mark each result instead of failing, which the renewer would take for a rejection of batches.
+		// Mark the results that come from another cell. If the whole batch failed instead, the
+		// renewer would conclude that this address doesn't accept batches.
 		for i := range got.Results {
 			got.Results[i].foreign = checkOrigin(got.Results[i].Error, wrongCell)
 		}
@@ -128,7 +130,8 @@ func checkOrigin(refusal *Error, wrongCell error) error {
 	case refusal == nil:
 		return wrongCell
 	case strings.HasPrefix(refusal.Message, foreignSessionPrefix):
-		// Nodes before 0.6.0 send no Holdfast-Cell header, and a proxy may remove it.
+		// The message identifies another cell even without the Holdfast-Cell header, which nodes
+		// before 0.6.0 don't send, and which a proxy may remove.
 		return &foreignCellError{refusal}
 	case wrongCell != nil:
 		return &foreignCellError{because(wrongCell, refusal)}

@@ -14,7 +14,7 @@ import (
 
 const (
 	changesPath = "/v1/batch"
-	// While fewer first attempts than this are in flight, each is sent alone.
+	// Batching starts once this many first attempts of acquires and releases are in flight.
 	batchFrom       = 4
 	maxChanges      = 64
 	maxChangesBytes = 64 << 10
@@ -23,8 +23,8 @@ const (
 // errBatchRefused tells a race to resend its change unbatched. It never reaches a caller.
 var errBatchRefused = errors.New("the address doesn't accept batches")
 
-// batcher combines the first attempts of concurrent acquires and releases into one request. Each
-// change keeps its own race, which decides when the attempt is overdue, and retries it.
+// batcher combines the first attempts of concurrent acquires and releases into one request. Each of
+// these changes keeps its own race, which decides when the attempt is overdue, and retries it.
 type batcher struct {
 	cell     *cell
 	inFlight atomic.Int32 // first attempts that their races still wait for, alone or in a batch
@@ -144,7 +144,6 @@ func (b *batcher) send(to target, full *batch) {
 	}
 }
 
-// exchange sends a batch, and returns the outcome of each member.
 func (b *batcher) exchange(to target, full *batch) []outcome {
 	c := b.cell
 	whole := &attempt{target: to, overdueAt: full.members[0].attempt.overdueAt, hangUp: full.cancel}

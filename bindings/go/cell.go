@@ -11,10 +11,11 @@ import (
 
 const (
 	giveUpAfter = 30 * time.Second
-	// The most concurrent requests that open or close sessions. A larger burst would slow down the
-	// responses, and each slow response causes retries.
+	// The limit on concurrent requests that open or close sessions. A larger burst would slow down
+	// the responses, and each slow response causes retries.
 	maxOpenings = 64
-	// The most other requests that start at once, except long polls. Each may need a new connection.
+	// The limit on concurrent requests, each of which may need a new connection. It doesn't count
+	// long polls, overdue requests, renewals, or requests that open or close sessions.
 	maxStarts = 128
 )
 
@@ -38,7 +39,7 @@ type cell struct {
 	mutex     sync.Mutex
 	preferred target        // the address that requests try first
 	renewedAt time.Duration // when the preferred address last extended a lease
-	failure   error         // the last attempt's error, cleared by any response
+	failure   error         // the last attempt's error, cleared by a usable response
 	id        string        // the cell's ID; empty until a survey has confirmed it
 	survey    *survey
 }
@@ -121,7 +122,6 @@ func (c *cell) close() {
 	c.renewer.pool.closeIdle()
 }
 
-// targets appends the addresses of all endpoints to all.
 func (c *cell) targets(all []target) []target {
 	for _, e := range c.endpoints {
 		all = e.targets(c.ctx, all)
@@ -146,7 +146,8 @@ func (c *cell) preferredAndNext() (target, target) {
 	return all[0], all[1%len(all)]
 }
 
-// choose returns the preferred address, or the next one if the previous attempt went there.
+// choose returns the preferred address, or the next address if the preferred one is missed, the
+// target of the previous attempt.
 func (c *cell) choose(missed target) target {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -157,7 +158,8 @@ func (c *cell) choose(missed target) target {
 	return preferred
 }
 
-// moveOnFrom prefers the address after t, unless t has renewed a lease since, and so is only slow.
+// moveOnFrom replaces t, if it is the preferred address, with the next address. It keeps t if t has
+// renewed a lease after the time since, because t is then slow but working.
 func (c *cell) moveOnFrom(t target, since time.Duration) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -166,7 +168,8 @@ func (c *cell) moveOnFrom(t target, since time.Duration) {
 	}
 }
 
-// noteAnswer prefers t only if it renewed a lease. A node that serves a read may be unable to.
+// noteAnswer makes t the preferred address only if t has renewed a lease, because a node that can
+// serve a read may still be unable to renew.
 func (c *cell) noteAnswer(t target, hasRenewed bool) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -194,7 +197,9 @@ func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.mayBeOtherCell(err) || !c.mayBeOtherCell(c.failure) { // a wrong-cell error explains more
+	// Keep an earlier error about another cell, which tells the user more than a later failure
+	// does.
+	if c.mayBeOtherCell(err) || !c.mayBeOtherCell(c.failure) {
 		c.failure = err
 	}
 }

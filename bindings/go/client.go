@@ -11,8 +11,8 @@ import (
 const (
 	// An idle session stays in the pool for its TTL, but no longer than this.
 	longestIdle = 30 * time.Second
-	// How long the session of a cancelled acquire stays in the pool. If it were closed, calls whose
-	// deadline is too short to open a session would all time out.
+	// How long the session of a cancelled acquire stays in the pool. If it were closed at once,
+	// every call whose deadline is too short to open a new session would time out.
 	longestSpare = 5 * time.Second
 	// Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 	withdrawWithin = 5 * time.Second
@@ -171,7 +171,8 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 	return nil, err
 }
 
-// session retries a quota error once, after the latest withdrawal has freed its session.
+// session returns an idle or new session. If the quota of sessions is exhausted, it waits until the
+// latest cancelled acquire has been withdrawn, which frees a session, and retries once.
 func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
 	c.mutex.Lock()
 	withdrawal := c.withdrawal
@@ -198,7 +199,8 @@ func (c *Client) reuseOrOpen(ctx context.Context, t terms) (*Session, error) {
 			c.mutex.Unlock()
 			return s, nil
 		}
-		c.discard(s, false) // banning the old certificate would revoke it
+		// The session may use an old certificate, and banning that would revoke the session.
+		c.discard(s, false)
 	}
 	c.mutex.Unlock()
 	l, err := openLease(ctx, c.cell, t, c.adopt)
@@ -209,7 +211,8 @@ func (c *Client) reuseOrOpen(ctx context.Context, t terms) (*Session, error) {
 	return newSession(l), nil
 }
 
-// adopt pools a lease that opened after its caller gave up, once its cell is confirmed.
+// adopt pools a lease that opened after its caller gave up. It first confirms that the lease
+// belongs to the client's own cell.
 func (c *Client) adopt(l *lease) {
 	if !c.enter() {
 		l.closeUnused()
@@ -296,7 +299,9 @@ func (c *Client) discard(s *Session, mayHold bool) {
 		ctx, cancel := context.WithTimeout(c.cell.ctx, s.lease.ttl) // by then the lease has expired
 		defer cancel()
 		if mayHold && s.lease.minHold > 0 {
-			_ = s.withdraw(ctx) // an unreported grant must not stay for the minimum hold time
+			// Release any grant that the caller never received, or it would stay for the minimum
+			// hold time.
+			_ = s.withdraw(ctx)
 		}
 		_ = s.delete(ctx)
 	}()

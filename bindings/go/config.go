@@ -90,7 +90,8 @@ func (c *credentials) current() *tls.Config {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if now()-c.readAt >= rereadFilesEvery {
-		_ = c.read() // the files may not match during a rotation, so keep the old ones
+		// During a rotation, the certificate and the key may not match. Keep the loaded ones.
+		_ = c.read()
 	}
 	return c.config
 }
@@ -124,7 +125,9 @@ func (c *credentials) read() (err error) {
 			return fmt.Errorf("%s and %s: %w", c.files[1], c.files[2], err)
 		}
 		if c.config != nil && validityRank(pair) < validityRank(c.config.Certificates[0]) {
-			return nil // keep the old certificate if its dates are better: the issuer's clock may be ahead
+			// Don't replace a certificate with one of a lower validityRank. For example, a new
+			// certificate isn't valid yet if its issuer's clock is ahead.
+			return nil
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}
@@ -133,7 +136,7 @@ func (c *credentials) read() (err error) {
 }
 
 // validityRank is 0 for a chain that isn't valid yet, 1 if it has expired, and 2 if it is valid. An
-// expired certificate can still renew leases (A11).
+// expired chain ranks above one that isn't valid yet, because it can still renew leases (A11).
 func validityRank(chain tls.Certificate) int {
 	result := 2
 	for i, der := range chain.Certificate {
@@ -152,7 +155,8 @@ func readPEM(setting, file string) ([]byte, error) {
 		return nil, fmt.Errorf("%s must name a PEM file, not contain the PEM text: %w",
 			setting, errors.Unwrap(err))
 	}
-	// A PEM block must start a line, but may follow a BOM or a concatenated file without a newline.
+	// Go's parser needs each PEM block to start a line. Add a newline, in case a block follows a
+	// BOM or was appended to a file that didn't end with one.
 	return bytes.ReplaceAll(text, []byte("-----BEGIN"), []byte("\n-----BEGIN")), err
 }
 

@@ -57,7 +57,6 @@ func (c *Client) read(ctx context.Context, name string, call func(context.Contex
 	return err
 }
 
-// lockRead is the request for the state of one lock.
 func lockRead(name string) request {
 	return request{
 		method: http.MethodGet, path: "/v1/lock?name=" + url.QueryEscape(name), ttl: defaultTTL,

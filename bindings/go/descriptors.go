@@ -14,11 +14,15 @@ const (
 	shortageLasts        = time.Minute
 	longPollsInAShortage = 8
 	maxDetached          = 64
-	yieldForTimeouts     = 10 // or until a renewal succeeds
+	// For how many attempt timeouts other requests pause, so that the renewer can get a file
+	// descriptor. A successful renewal ends the pause early.
+	yieldForTimeouts = 10
 
-	// While another request lacks a descriptor, polls run only in one pollWindow per pollCycle.
-	pollCycle  = 6 * time.Second
-	pollWindow = time.Second // a postponed poll retries within this time
+	// While a request other than a poll can't get a file descriptor, waiters' short polls are sent
+	// only during one pollWindow in each pollCycle.
+	pollCycle = 6 * time.Second
+	// Long enough for each postponed poll to be retried within the window.
+	pollWindow = time.Second
 )
 
 // descriptors tracks the connections that can be closed when file descriptors run out.
@@ -48,7 +52,8 @@ func (d *descriptors) enter(into *list.List, value any) (leave func()) {
 	}
 }
 
-// keepDetached lets an attempt continue after its race. Above the limit, it cancels the oldest one.
+// keepDetached lets an attempt continue after its race has ended. If more than maxDetached attempts
+// have been kept, it cancels the oldest.
 func (d *descriptors) keepDetached(t *attempt) {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()

@@ -64,7 +64,6 @@ func (c *Client) Leader(ctx context.Context, name string) (*Leader, error) {
 	return leader, err
 }
 
-// leader returns nil if the lock that the response describes has no holder.
 func (a *answer) leader() *Leader {
 	if len(a.Holders) == 0 {
 		return nil

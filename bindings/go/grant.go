@@ -76,7 +76,8 @@ func (c grantContext) Err() error {
 	return c.Context.Err()
 }
 
-// Value tries the grant's own context first, because package context finds a parent through Value.
+// Value tries the grant's own context before the caller's. Package context uses Value to find the
+// cancellable parent of a derived context, and that parent must be the grant's.
 func (c grantContext) Value(key any) any {
 	if own := c.Context.Value(key); own != nil {
 		return own
@@ -114,7 +115,8 @@ func (g *Grant) sendRelease() error {
 	defer cancel()
 	var err error
 	if s.lease.minHold > 0 {
-		// A release would skip the minimum hold time, so close the lease. Renew first to detect loss.
+		// A release request would free the lock before its minimum hold time, so close the lease
+		// instead. Closing doesn't report a lost lock, so renew first to detect that.
 		r := s.lease.request("/renew", fields{})
 		r.check = checkRenewal
 		_, err = s.lease.post(ctx, r)

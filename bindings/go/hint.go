@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// An attempt at the hint must time out before a follower would detect a hung leader (650 ms).
+	// An attempt at the hinted leader must time out before a follower would detect that the leader
+	// is hung (650 ms). Otherwise a stale hint would slow down a failover.
 	hintPatience      = 250 * time.Millisecond
 	firstCheckPause   = time.Second
 	longestCheckPause = 30 * time.Second
@@ -41,7 +42,6 @@ func (h *leaderHint) current() (_ target, patience time.Duration) {
 	return h.target, h.patience
 }
 
-// drop forgets the hint if it is t.
 func (h *leaderHint) drop(t target) {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
@@ -110,8 +110,8 @@ func (h *leaderHint) findTargets(address string, found []target) []target {
 	return found
 }
 
-// check makes t the hint if its status shows the client's own cell, and names no other leader. It
-// also leaves a connection in the pool for the first change.
+// check asks t for its status, and makes t the hint if t belongs to the client's own cell and
+// doesn't name another node as the leader. The connection stays in the pool for the first change.
 func (h *leaderHint) check(t target, address, cellID string) {
 	ctx, cancel := context.WithTimeout(h.cell.ctx, surveyWithin)
 	defer cancel()

@@ -45,8 +45,8 @@ type lease struct {
 
 func sessionPath(id string) string { return "/v1/sessions/" + id }
 
-// openLease opens a lease, which serves one grant at a time if adopt is set. If the caller gives up
-// but the lease opens anyway, adopt receives it, before its cell has been confirmed.
+// openLease opens a lease. If adopt is set, the lease serves one grant at a time. If the caller
+// gives up but the lease opens anyway, adopt receives the lease, and must still confirm its cell.
 func openLease(ctx context.Context, c *cell, t terms, adopt func(*lease)) (*lease, error) {
 	files := c.pool.credentials.current()
 	start := func(got *answer) *lease {
@@ -205,7 +205,8 @@ func (l *lease) setHeld(holds []hold, held bool) {
 	}
 }
 
-// knownTokens must be called before a request is sent, since the response may omit later grants.
+// knownTokens returns the held tokens, to compare with a response's list of holds. Call it before
+// sending the request: a later grant may be missing from that list without having been lost.
 func (l *lease) knownTokens() (known []uint64) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -254,14 +255,17 @@ func (l *lease) extend(got *answer) {
 		return
 	}
 	l.sent, l.deadline, l.renewAt, l.failure = got.sent, got.deadline(), got.sent+l.ttl/3, nil
-	if l.ttl >= time.Minute { // G11: renew a long TTL early, so that the renewal needs no disk write
+	// G11: renew before the leader checkpoints this long lease (L5). A later renewal would have to
+	// cancel the checkpoint, which takes a disk write.
+	if l.ttl >= time.Minute {
 		l.renewAt = got.sent + shorter(l.ttl/5, 48*time.Second)
 	}
 }
 
 func (l *lease) dropMissing(known []uint64, got *answer) {
 	if got.HoldCount > len(got.Holds) {
-		return // the list of holds is truncated
+		// In a truncated list of holds, a missing token doesn't show that its lock was lost.
+		return
 	}
 	listed := map[uint64]bool{}
 	for _, h := range got.Holds {

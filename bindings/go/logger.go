@@ -86,7 +86,6 @@ func (l *logger) endWindow() {
 	l.losses = 0
 }
 
-// flush waits up to flushWithin for the queued lines to be written.
 func (l *logger) flush() {
 	l.endWindow()
 	l.mutex.Lock()

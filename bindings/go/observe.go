@@ -49,7 +49,8 @@ func (o *observer) run(ctx context.Context) error {
 	d := &o.client.cell.descriptors
 	defer d.enter(&d.waiters, o)()
 	for {
-		// The pauses below count from here, so they only slow down a loop that fails immediately.
+		// The sleeps below are measured from this time, so they delay only an iteration that ends
+		// quickly.
 		began := now()
 		switch err := o.follow(ctx); {
 		case err == nil:
@@ -83,7 +84,8 @@ func (o *observer) follow(ctx context.Context) error {
 		if len(page.Items) == 0 {
 			sleep(ctx, page.sent+shortWait-now()) // don't spin if a proxy responds without waiting
 		}
-		// A new cell's revision is 0, and a poll after 0 omits compacted events without an error.
+		// A new cell's revision is 0, and a poll from cursor 0 omits compacted events without an
+		// error. After such a poll, read the lock even if no event arrived.
 		cursor, mayHaveChanged = page.Upto, len(page.Items) > 0 || cursor == "0"
 	}
 }
@@ -119,7 +121,8 @@ func (o *observer) report(ctx context.Context) error {
 	asked := lockRead(o.name)
 	checkLock, newestTerm := asked.check, o.newestTerm
 	asked.check = func(got *answer) error {
-		// Reads are linearizable, but without the header one can come from a restored copy of the cell.
+		// Reject an older term. Reads are linearizable, but a response without the Holdfast-Cell
+		// header may come from a restored copy of the cell.
 		if got.Kind == electionKind && len(got.Holders) > 0 && got.Holders[0].Token < newestTerm {
 			return errors.New("the response is stale: it shows an earlier leader")
 		}

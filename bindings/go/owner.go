@@ -20,7 +20,6 @@ type Owner struct {
 	Name string
 }
 
-// thisProcess describes this process, as the owner of the client's sessions.
 func thisProcess() fields {
 	host, _ := os.Hostname()
 	program, login := "go", strconv.Itoa(os.Getuid())

@@ -17,9 +17,9 @@ const (
 func attemptTimeout(ttl time.Duration) time.Duration { return shorter(ttl/20, time.Second) }
 
 // firstAttemptTimeout returns the timeout of a request's first attempt. With a leader hint it is at
-// least 500 ms, or a short TTL would make every commit of a distant cell overdue, and drop the
-// hint. Without a hint, the attempt may have reached a hung follower, so the retry must not be
-// delayed.
+// least 500 ms. Otherwise, with a short TTL, every commit in a distant cell would be overdue, and
+// the client would drop the hint. Without a hint there is no such minimum, because the attempt may
+// have reached a hung follower, and must then be retried soon.
 func firstAttemptTimeout(ttl time.Duration, hasHint bool) time.Duration {
 	const shortest = 500 * time.Millisecond
 	if hasHint && attemptTimeout(ttl) < shortest {
@@ -43,7 +43,6 @@ func pause(earlierAttempts int, ttl time.Duration) time.Duration {
 	return jitter(shorter(most, attemptTimeout(ttl)))
 }
 
-// sleep returns early if ctx is cancelled.
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -65,7 +64,7 @@ type retryBudget struct {
 	mutex      sync.Mutex
 	fullAt     time.Duration // when the bucket is full again; each retry adds retryEvery
 	answeredAt time.Duration
-	silent     bool // the cell is unresponsive, so first attempts are charged too
+	silent     bool // the cell is unresponsive, so first attempts cost a retry too
 }
 
 func (b *retryBudget) take(isFirstAttempt bool) bool {
@@ -91,8 +90,9 @@ func (b *retryBudget) noteAnswer(isTimely bool) {
 	}
 }
 
-// noteHintedAnswer doesn't update answeredAt. Otherwise the leader's responses would keep callers
-// with short deadlines from ever moving on from an unresponsive preferred address.
+// noteHintedAnswer records a response from the leader hint. It doesn't update answeredAt, or an
+// unresponsive preferred address would look alive, and calls with short deadlines would never leave
+// it.
 func (b *retryBudget) noteHintedAnswer(isTimely bool) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()

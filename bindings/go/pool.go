@@ -24,7 +24,8 @@ const (
 
 var header = http.Header{"Content-Type": {"application/json"}}
 
-// Renewal attempts overlap, so ask the node to wait 30 s for a slow leader instead of 3 s.
+// Asks the node to wait up to 30 s for a slow leader, instead of the default 3 s. The long wait
+// delays no retry, because the renewer starts the next attempt without cancelling this one.
 var renewalHeader = http.Header{"Content-Type": {"application/json"},
 	"Holdfast-Timeout-Ms": {"30000"}}
 
@@ -39,8 +40,9 @@ type pool struct {
 	idle  []connection // the most recently used one is last
 }
 
-// connection has its own Transport. A shared Transport hands any freed connection to a request that
-// is still dialling. The previous user must then dial too, so slow handshakes would multiply.
+// connection is one HTTP connection, with its own Transport. A shared Transport would hand a freed
+// connection to a request that is still dialling. The connection's previous user would then have to
+// dial for its next request, so slow handshakes would multiply.
 type connection struct {
 	*http.Transport
 	to  target
@@ -87,7 +89,9 @@ func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
 func (p *pool) fetch(ctx context.Context, t target, r request) (response, error) {
 	sent := now()
 	head, text, err := p.exchange(ctx, t, r)
-	if err != nil && ctx.Err() != nil { // callers would mistake a context error for their own
+	// Don't wrap the context's error: callers would take it to mean that their own context was
+	// done.
+	if err != nil && ctx.Err() != nil {
 		return response{}, fmt.Errorf("%s: no response", t.url.Host)
 	}
 	if err != nil {
@@ -123,7 +127,6 @@ func (p *pool) read(t target, r request, from response) (*answer, error) {
 	return got, nil
 }
 
-// cellInHeader returns the ID of the responding node's cell, or "" if the header has none.
 func cellInHeader(h http.Header) string {
 	if id := h.Get("Holdfast-Cell"); bareCellID.MatchString(id) {
 		return strings.ToLower(id)
@@ -187,7 +190,8 @@ func (p *pool) take(t target) connection {
 func (p *pool) giveBack(ctx context.Context, conn connection) {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	if ctx.Err() != nil { // the client may be closed
+	// The client may have been closed, so don't pool the connection.
+	if ctx.Err() != nil {
 		conn.CloseIdleConnections()
 	} else if p.idle = append(p.idle, conn); len(p.idle) > maxIdle {
 		p.idle[0].CloseIdleConnections()
@@ -195,8 +199,9 @@ func (p *pool) giveBack(ctx context.Context, conn connection) {
 	}
 }
 
-// noteOverdue closes the idle connections, unless one has worked since the attempt was sent. A
-// firewall failover silently drops all connections, and each dead one would cost an attempt.
+// noteOverdue closes the idle connections, unless this pool has received a usable response since
+// the overdue attempt was sent. A firewall failover silently drops all connections, and each dead
+// one would cost an attempt.
 func (p *pool) noteOverdue(sent time.Duration) {
 	if time.Duration(p.answeredAt.Load()) < sent {
 		p.closeIdle()

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// An attempt that its caller cancels sooner than this doesn't count as overdue.
+// A cancelled attempt at the preferred address counts as overdue only if it had been waiting for at
+// least this long, beyond its requested wait.
 const shortestSilence = 20 * time.Millisecond
 
 // race sends overlapping attempts of one request. An overdue attempt isn't cancelled, because its
@@ -96,7 +97,8 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	return nil, because(ctx.Err(), c.lastFailure())
 }
 
-// takeRejectionRetry allows a few retries with cell:ID, as a rejection may come from another cell.
+// takeRejectionRetry reports whether a rejected request may be retried. If the endpoints pin a cell
+// with cell:ID, the rejection may come from another cell, so a few more attempts are allowed.
 func (r *race) takeRejectionRetry() bool {
 	r.rejections++
 	return r.cell.named != "" && r.rejections <= len(r.cell.targets(nil))+3
@@ -116,7 +118,8 @@ func (r *race) startNextAttempt() {
 		r.noteOverdue(r.current)
 		r.current = nil
 	}
-	// The first retry after a batch is free, or one lost batch would exhaust the retry budget.
+	// The first retry of a batched change isn't charged to the retry budget. Otherwise the changes
+	// of one lost batch would exhaust the budget.
 	if r.mustYieldDescriptors() || !c.budget.take(r.count == 0 || r.latest.isBatched.Load()) {
 		r.nextAt = now() + jitter(attemptTimeout(r.ttl))
 		return
@@ -147,8 +150,9 @@ func (r *race) mustYieldDescriptors() bool {
 	return d.isYielding() || r.isPoll() && r.wait <= shortWait && d.postponesPolls()
 }
 
-// setStarved records whether the last attempt lacked a file descriptor. Polls are then postponed,
-// or they would use up every freed descriptor and the retry budget. A waiter keeps its place.
+// setStarved records whether the last attempt lacked a file descriptor. While that is so, waiters'
+// polls are postponed, or they would use up every freed descriptor and the retry budget. A waiter
+// keeps its place in the lock's queue without polling.
 func (r *race) setStarved(isStarved bool) {
 	if isStarved && !r.isStarved {
 		r.cell.descriptors.starved.Add(1)
@@ -158,7 +162,6 @@ func (r *race) setStarved(isStarved bool) {
 	r.isStarved = isStarved
 }
 
-// newAttempt chooses the target of the next attempt, and the time when it is overdue.
 func (r *race) newAttempt() *attempt {
 	t := &attempt{target: r.cell.choose(r.last), sent: now(), wait: r.wait, isFirst: r.mayBatch}
 	leader, most := r.cell.hint.current()
@@ -186,7 +189,8 @@ func (r *race) send(ctx context.Context, t *attempt) {
 	}
 	leave := c.descriptors.enter(&c.descriptors.attempts, t)
 	got, err := c.pool.try(ctx, t.target, asked)
-	// Ask even if r.check failed, because only a wrong-cell error closes the connection.
+	// Ask for the cell ID even if r.check failed. If the response came from another cell, only that
+	// error makes the client close its connections, so that a retry can reach another node.
 	if got != nil && r.needsOrigin && got.origin == "" {
 		var originErr error
 		if got.origin, originErr = c.askForOrigin(ctx, t.target); originErr != nil {
@@ -197,7 +201,6 @@ func (r *race) send(ctx context.Context, t *attempt) {
 	r.deliver(outcome{t, got, err, isHungUp(ctx)})
 }
 
-// deliver passes an attempt's outcome to the goroutine that runs the race.
 func (r *race) deliver(got outcome) {
 	counts := false
 	select {
@@ -241,7 +244,8 @@ func (r *race) noteOverdue(t *attempt) {
 	}
 }
 
-// noteAbandoned keeps calls with short deadlines from all failing at the same unresponsive node.
+// noteAbandoned handles an attempt whose caller has given up. If the node seems unresponsive, the
+// attempt counts as overdue, or every call with a short deadline would start at that node and fail.
 func (r *race) noteAbandoned(t *attempt) {
 	if t.isHinted || now() > t.sent+t.wait+shortestSilence && r.cell.budget.noteOverdue(t.sent) {
 		r.noteOverdue(t)
@@ -262,7 +266,8 @@ func (r *race) noteFailure(got outcome) {
 		return
 	}
 	r.current, r.nextAt = nil, now()
-	if isRefusedBatch { // not a failure of the change or the node, so start over
+	// Only the batch was rejected, not the change, so start over without batching.
+	if isRefusedBatch {
 		r.count, r.last, r.mayUseHint = 0, target{}, true
 	} else if !t.isHinted {
 		r.nextAt += pause(r.count-1, r.ttl)

@@ -139,7 +139,9 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		}
 	}
 	r.scanByLocked(againAt)
-	// Back off, except after permissionDenied: leases that an ACL rejects must not delay healthy ones.
+	// During its backoff, a failed attempt still counts against the limit on concurrent attempts.
+	// After permissionDenied it doesn't, because leases that an ACL rejects must not delay healthy
+	// ones.
 	var refusal *Error
 	isDenied := errors.As(err, &refusal) && refusal.Code == "permissionDenied"
 	if !isAnswered && !needsSingles && !isDenied {
@@ -166,7 +168,9 @@ func (r *renewer) learnRoute(t *renewal, err error) bool {
 		delete(r.routes, t.target)
 	case isFromCell && (!hasResponse || response.status == http.StatusServiceUnavailable):
 	case t.isProbe, errors.As(err, &network) && network.Op == "dial":
-	default: // HAProxy rejects an unknown path with 503, and other proxies close the connection
+	default:
+		// This may be a proxy's rejection of batches: HAProxy responds with 503, and other proxies
+		// close the connection. An unbatched renewal tests that.
 		r.probe(t.target, t.entries[0], false)
 	}
 	return false
@@ -182,7 +186,8 @@ func refusesBatches(status int, isFromCell bool) bool {
 	return true
 }
 
-// retire handles an attempt past its currentUntil. It cancels it once no lease needs its response.
+// retire handles an attempt that is overdue, or whose backoff has ended. It cancels an overdue
+// attempt once no lease needs the response.
 func (r *renewer) retire(t *renewal, at time.Duration) {
 	if t.hasEnded {
 		delete(r.attempts, t)
@@ -202,7 +207,8 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 	t.hangUp()
 }
 
-// freeDescriptors cancels other requests before old renewals, which may still get a response.
+// freeDescriptors first cancels the requests that aren't renewals. Only if descriptors are still
+// short does it cancel old renewals, because those may yet get a response.
 func (r *renewer) freeDescriptors(timeout time.Duration) {
 	if others := &r.cell.descriptors; !others.isYielding() {
 		others.yieldToRenewer(now() + yieldForTimeouts*timeout)

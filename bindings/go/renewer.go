@@ -29,7 +29,7 @@ type renewer struct {
 	mutex      sync.Mutex
 	entries    []*entry
 	due        []*entry // the leases due at the last scan, sorted by rank
-	nearlyDue  []*entry // added to batches, so that leases come to be renewed together
+	nearlyDue  []*entry // added to batches, to align the leases' renewal times
 	attempts   map[*renewal]bool
 	routes     map[target]route
 	connected  target // the last address to respond, until it fails or is overdue
@@ -73,7 +73,8 @@ func (e *entry) isNearlyDue(at time.Duration) bool {
 	return at >= e.notBefore && at >= (e.sent+e.renewAt)/2
 }
 
-// rank orders leases by deadline. Each attempt adds a penalty, so that others can go first.
+// rank orders leases by deadline. Each attempt lowers a lease's priority, so that failing leases
+// don't delay the others.
 func (e *entry) rank() time.Duration {
 	return e.deadline + time.Duration(e.attempts)*attemptTimeout(e.lease.ttl)
 }
@@ -206,7 +207,8 @@ func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
 	}
 	freeAt := at + scanAtLeastEvery
 	for t := range r.attempts {
-		// Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
+		// Count only the attempts that are younger than the next lease's attempt timeout. A lease
+		// with a short TTL can't wait for the longer timeout of another lease's attempt.
 		until := shorter(t.currentUntil, t.sent+attemptTimeout(next.entries[0].lease.ttl))
 		if !t.isProbe && at < until {
 			room, freeAt = room-1, shorter(freeAt, until)
@@ -218,7 +220,8 @@ func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
 	return room > 0
 }
 
-// takeAlong adds only leases with similar TTLs: a large batch may be too slow for a short TTL.
+// takeAlong adds due and nearly due leases to the batch. It adds only those with a TTL similar to
+// the first lease's, because a large batch may be too slow for a short TTL.
 func (t *renewal) takeAlong(entries []*entry, at time.Duration) {
 	first := attemptTimeout(t.entries[0].lease.ttl)
 	for _, e := range entries {

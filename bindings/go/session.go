@@ -59,7 +59,9 @@ func (s *Session) Acquire(ctx context.Context, name string) (string, error) {
 	if _, isRefused := err.(*Error); err != nil && !isRefused {
 		go func() {
 			if err := s.withdraw(s.lease.ctx); err != nil {
-				s.lease.end(because(ErrLost, err)) // or the lease may keep a grant that no caller has
+				// If the withdrawal fails, stop renewing: the lease may hold a grant that no caller
+				// has.
+				s.lease.end(because(ErrLost, err))
 			}
 			<-s.turn
 		}()

@@ -11,9 +11,11 @@ import (
 
 // Upper bounds on how long an unresponsive address delays the client's first lock.
 const (
-	surveyWithin         = 3 * time.Second
-	surveyWithMembers    = time.Second            // if the cell has a member for each address
-	surveyAfterAMajority = 250 * time.Millisecond // once most addresses report this cell
+	surveyWithin = 3 * time.Second
+	// Applies once a node reports at least as many members as the client has addresses.
+	surveyWithMembers = time.Second
+	// Applies once a majority of the addresses have reported the expected cell.
+	surveyAfterAMajority = 250 * time.Millisecond
 )
 
 var statusRequest = request{method: http.MethodGet, path: "/v1/status?stale=true"}
@@ -30,7 +32,8 @@ func twoCells(one, other string) error {
 		"or make a new client if the cell was replaced", one, other)
 }
 
-// checkFamily accepts the pinned cell and its restored copies, whose IDs share the first half.
+// checkFamily accepts the ID of the cell that is pinned with cell:ID, and those of its restored
+// copies, which have the same first half. Without a pinned cell, it accepts any ID.
 func (c *cell) checkFamily(id string) error {
 	if strings.HasPrefix(id, c.named[:len(c.named)/2]) {
 		return nil
@@ -40,7 +43,7 @@ func (c *cell) checkFamily(id string) error {
 }
 
 // mayBeOtherCell reports whether err may come from a cell other than the pinned one. That includes
-// a node's rejection of the client itself, which may lack the node's cell ID.
+// the rejections unknownHost and unauthenticated, which a node may send without its cell ID.
 func (c *cell) mayBeOtherCell(err error) bool {
 	var refusal *Error
 	return c.named != "" && (isForeign(err) || errors.As(err, &refusal) &&
@@ -74,7 +77,9 @@ func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
 	asked.acceptsAnyCell = true
 	got, err := c.pool.try(ctx, t, asked)
 	if err != nil && (isHungUp(ctx) || isOutOfDescriptors(err)) {
-		return "", err // a lack of descriptors must not skip the cell check
+		// Fail if the client itself cancelled the status request or had no file descriptor for it.
+		// Otherwise a local shortage would let a response from another cell pass unchecked.
+		return "", err
 	}
 	if got == nil || got.Cell == "" {
 		return "", nil
@@ -85,7 +90,8 @@ func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
 	return got.Cell, nil
 }
 
-// confirm binds the client to this cell permanently, unless the endpoints lead to another too.
+// confirm binds the client permanently to the cell with the given ID. It fails if the endpoints
+// also lead to another cell.
 func (c *cell) confirm(ctx context.Context, id string) error {
 	c.mutex.Lock()
 	if c.survey == nil {
