@@ -28,7 +28,9 @@ export interface Config {
   cert?: string | Uint8Array;
   /** The client's private key, in the same forms as `ca`. The default is HOLDFAST_KEY. */
   key?: string | Uint8Array;
-  /** Receives warnings, as about overdue renewals and lost locks. The default is `console`. */
+  /**
+   * Receives warnings, for example about overdue renewals and lost locks. The default is `console`.
+   */
   logger?: Logger;
 }
 
@@ -51,7 +53,7 @@ export interface LockOptions {
   reason?: string;
   /** Keeps the lock held for this long after the grant, even after a release or crash. */
   minHoldMs?: number;
-  /** Limits how long the lock is held. It then counts as lost, and is released. 0 is no limit. */
+  /** After this time the lock counts as lost, and the client releases it. 0 means no limit. */
   maxHoldMs?: number;
 }
 
@@ -187,9 +189,10 @@ export function connect(config?: Config | Endpoints): Client;
  * To shut down, abort `options.signal`. A shutdown or a loss aborts the signal that `work`
  * receives. Close the client only after `lead` has settled, because closing resigns immediately.
  *
- * It rejects with an error of `work` if the cell confirms the resignation. Otherwise the error is
- * logged, and counts as a loss. An AbortError or the reason of the aborted signal is not a failure.
- * It also rejects with `closed`, and with any other error of `campaign` except `unavailable`.
+ * If `work` throws and the cell confirms the resignation, `lead` rejects with that error. Without
+ * the confirmation, the error is logged and counts as a loss. Throwing an AbortError or the reason
+ * of the aborted signal is not a failure. `lead` also rejects with `closed`, and with any other
+ * error of `campaign` except `unavailable`.
  */
 export function lead(
   client: Client, name: string, value: string, options: Omit<CampaignOptions, "timeoutMs">,
@@ -211,7 +214,7 @@ export class Session {
   static open(nodes: readonly string[], ttlMs?: number): Promise<Session>;
   /** Resolves to the token, or to null after `timeoutMs`. */
   acquire(name: string, timeoutMs?: number): Promise<string | null>;
-  /** True while the lock is certainly held. Call it before each step, and fence every write. */
+  /** True while the lock is certainly held. Check it before each write, and send the token. */
   holds(token: string): boolean;
   release(name: string, token: string): Promise<void>;
   /** Closes the session. If no node responds within 10 s, the lease is left to expire. */

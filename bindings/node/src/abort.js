@@ -35,7 +35,8 @@ class Scope {
 const listeners = new WeakMap();
 
 /**
- * This is separate from onAbort(), where the closure would keep the first listener alive.
+ * Adds the one event listener that calls all of a signal's listeners. If onAbort() created this
+ * closure, the closure would keep the first listener from being garbage-collected.
  * @param {AbortSignal} signal
  */
 function startListening(signal) {

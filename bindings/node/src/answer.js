@@ -35,7 +35,7 @@ const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
  * @property {Error} [error]
  */
 
-/** The cell's own rejections, by error code and status. A proxy may reuse these statuses. */
+/** The cell's own rejections. The code must match too, as a proxy may send the same status. */
 const FINAL_CODES = new Map(Object.entries({
   invalidArgument: 400, permissionDenied: 403, unauthenticated: 403, notFound: 404,
   wouldBlock: 409, lockDelay: 409, deadlock: 409, notHeld: 409, cancelled: 409, conflict: 409,
@@ -66,10 +66,7 @@ function objectIn(text) {
 /** @param {string} text */
 const excerpt = (text) => text.slice(0, 300).replace(/[^ -~]+/g, " ").trim();
 
-/**
- * Returns the value if it is a valid cell ID, or else "".
- * @param {unknown} value
- */
+/** @param {unknown} value */
 const cellIdIn = (value) => (/^(?!0+$)[0-9a-f]{16}$/.test(String(value)) ? String(value) : "");
 
 /**
@@ -80,7 +77,8 @@ const cellIdIn = (value) => (/^(?!0+$)[0-9a-f]{16}$/.test(String(value)) ? Strin
  * @param {() => string} [quote] formats the rejection for an error message
  */
 function otherCell({ cell }, checkId, refusal, quote) {
-  // Nodes before 0.6.0 send no Holdfast-Cell header, and a proxy may remove it.
+  // The message identifies another cell even without the Holdfast-Cell header, which nodes before
+  // 0.6.0 don't send, and which a proxy may remove.
   if (refusal && quote && String(refusal.message).startsWith(FOREIGN_SESSION_PREFIX)) {
     return new OtherCell(quote());
   }

@@ -17,8 +17,8 @@ const { AsyncSemaphore } = require("./semaphore.js");
 
 const OPEN_WITHIN_MS = 30000;
 const CLOSE_WITHIN_MS = 10000;
-// The most concurrent requests that open or close sessions, and the most other requests that start
-// at once. Each may need a handshake, so a larger burst would delay the renewals.
+// MAX_OPENINGS limits the concurrent requests that open or close sessions, and MAX_BURST the other
+// short requests. Each may need a TLS handshake, so a larger burst would delay the renewals.
 const MAX_OPENINGS = 64;
 const MAX_BURST = 128;
 const LONGEST_WAIT_MS = 5000;
@@ -97,7 +97,8 @@ class Cell {
   }
 
   /**
-   * Binds the client to this cell permanently, unless the endpoints lead to another too.
+   * Binds the client permanently to the cell with the given ID. It fails if the endpoints also lead
+   * to another cell.
    * @param {string} id
    * @param {Scope} signal
    */
@@ -146,7 +147,8 @@ class Cell {
     if (this.router.isShortOfDescriptors() &&
         [...this.waiters].indexOf(waiter) >= MAX_CONNECTED_WAITERS) {
       const until = now() + leftMs;
-      // Polls yield, or they would take every freed descriptor from requests with time limits.
+      // Postpone the poll while other requests lack a file descriptor. Those have time limits, and
+      // polls would otherwise take every freed descriptor.
       const mustYield = () => this.router.postponesPolls() && now() < until &&
         !signals.some((signal) => signal && signal.aborted);
       do {

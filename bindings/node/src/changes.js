@@ -39,7 +39,8 @@ class Changes {
         }
         if (onQueued) onQueued();
         if (now() >= until) return null;
-        // Poll briefly after a hinted response: the preferred address may be unresponsive.
+        // If the response came from the leader hint, keep the next poll short. That poll goes to
+        // the preferred address, which may be hung.
         const longestMs = isHinted ? SHORT_WAIT_MS : this.lease.terms.ttlMs / 3;
         waitMs = await this._nextWaitMs(until, longestMs, signal);
       }

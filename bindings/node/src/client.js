@@ -14,7 +14,8 @@ const {
 } = require("./options.js");
 const { Pool } = require("./pool.js");
 
-// How long past its timeout a call waits for an unresponsive cell, and the least total wait.
+// If the cell is unresponsive, a call with a timeout waits for TIMEOUT_GRACE_MS beyond that
+// timeout, and for at least SHORTEST_PATIENCE_MS in total.
 const TIMEOUT_GRACE_MS = 500;
 const SHORTEST_PATIENCE_MS = 2000;
 

@@ -80,7 +80,8 @@ class Connections {
    */
   whenReady(send) {
     if (this.isReady()) return send();
-    const asCaller = captureContext(); // the later turn runs in another caller's context
+    // Keep this caller's AsyncLocalStorage context: the later turn runs in another caller's.
+    const asCaller = captureContext();
     this._deferred.add(() => asCaller(send));
   }
 

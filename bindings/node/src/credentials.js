@@ -68,7 +68,7 @@ function trustIntermediates(ca) {
 
 /**
  * Returns 0 for a chain that isn't valid yet, 1 if it has expired, and 2 if it is valid. An expired
- * certificate can still renew leases (A11).
+ * chain ranks above one that isn't valid yet, because it can still renew leases (A11).
  * @param {string} pem
  */
 function validityRank(pem = "") {
@@ -101,7 +101,7 @@ class Credentials {
     try {
       if (now() - this._readAt >= REREAD_EVERY_MS) this._read();
     } catch {
-      // The files may not match during a rotation, so keep the old ones.
+      // During a rotation, the certificate and the key may not match. Keep the loaded ones.
     }
     return this._context;
   }
@@ -112,7 +112,8 @@ class Credentials {
     const [ca, cert, key] = this._sources.map((source, i) => pemOf(source, ROLES[i]));
     const contents = [ca, cert, key].join();
     if (contents === this._contents) return;
-    // Keep the old certificate if its dates are better: the issuer's clock may be ahead.
+    // Don't replace a certificate with one of a lower validityRank. For example, a new certificate
+    // isn't valid yet if its issuer's clock is ahead.
     if (this._cert && validityRank(cert) < validityRank(this._cert)) return;
     // createSecureContext() would ignore an empty file, and accept any text as a CA.
     if (ca !== undefined) new X509Certificate(ca);

@@ -2,7 +2,8 @@
 "use strict";
 
 // Node has this symbol from 18.18 and 20.4 on. Without it, code compiled by TypeScript would
-// acquire the lock and then throw. A program's own `??=` polyfill, which runs later, keeps it.
+// acquire the lock and then throw. If the program later runs its own `??=` polyfill, that keeps the
+// symbol defined here.
 if (!Object(Symbol).asyncDispose) {
   Reflect.set(Symbol, "asyncDispose", Symbol.for("nodejs.asyncDispose"));
 }

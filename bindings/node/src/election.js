@@ -107,7 +107,8 @@ class Watch {
   }
 
   /**
-   * Rejects an older term: without Holdfast-Cell, it can come from a restored copy of the cell.
+   * Rejects a response with an older term than one already seen. Without the Holdfast-Cell header,
+   * a response may come from a restored copy of the cell.
    * @param {Answer} lock
    */
   _checkLock(lock) {
@@ -136,7 +137,8 @@ class Watch {
 
   /** @param {Pick<import("./race.js").Request, "path" | "waitMs" | "check">} fields */
   async _read(fields) {
-    // At first a TLS error suggests misconfiguration. Later it may be a certificate rotation.
+    // Before the first response, a TLS error suggests misconfiguration, and fails the read. Later
+    // it may be due to a certificate rotation, so the read is retried.
     const request = {
       ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: !this._hasConnected,
     };

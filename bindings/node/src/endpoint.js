@@ -8,7 +8,8 @@ const { captureContext } = require("./context.js");
 const { invalid } = require("./errors.js");
 
 const HEADERS = { "Content-Type": "application/json" };
-// Renewal attempts overlap, so ask the node to wait 30 s for a slow leader instead of 3 s.
+// Asks the node to wait up to 30 s for a slow leader, instead of the default 3 s. The long wait
+// delays no retry, because the renewer starts the next attempt without cancelling this one.
 const RENEWAL_HEADERS = { ...HEADERS, "Holdfast-Timeout-Ms": "30000" };
 const DEFAULT_PORT = "7420";
 const ENDPOINT = /^(https?:\/\/)?(?:[^/]*@)?(\[.*?\]|[^:/;'"]+)(?::(\d+))?([/?#].*)?$/i;

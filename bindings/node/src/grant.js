@@ -85,7 +85,8 @@ class Grant {
       this._pool.keepIdle(session);
       return;
     }
-    // A release would skip the minimum hold time, so close the lease. Renew first to detect loss.
+    // A release request would free the lock before its minimum hold time, so close the lease
+    // instead. Closing doesn't report a lost lock, so renew first to detect that.
     await session.lease.post("renew", {}, signal);
     const error = await abortable(this._pool.discard(session), signal);
     if (error) throw error;
@@ -97,8 +98,8 @@ class Grant {
  * @param {Grant} grant
  */
 async function releaseAfterWork(grant) {
-  // A loss overrides the work's own error, which it may have caused. An unconfirmed release is not
-  // an error, because the work finished under the lock.
+  // A lost lock overrides the work's own error, because the loss may have caused that error. An
+  // unconfirmed release is not an error, because the work finished under the lock.
   await grant.release().catch((error) => {
     if (hasCode(error, "leaseLost")) throw error;
   });

@@ -7,7 +7,8 @@ const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
-// An attempt at the hint must time out before a follower would detect a hung leader (650 ms).
+// An attempt at the hinted leader must time out before a follower would detect that the leader is
+// hung (650 ms). Otherwise a stale hint would slow down a failover.
 const PATIENCE_MS = 250;
 const FIRST_PAUSE_MS = 1000;
 const LONGEST_PAUSE_MS = 30000;
@@ -52,10 +53,7 @@ class LeaderHint {
     return this._leader && target;
   }
 
-  /**
-   * Drops the hint if it is this target.
-   * @param {Target} target
-   */
+  /** @param {Target} target */
   drop(target) {
     if (!this._leader || this._leader.target !== target) return;
     this._leader = undefined;

@@ -59,7 +59,7 @@ class Lease {
    */
   static async open(cell, terms, signal, adopt) {
     const { ttlMs } = terms;
-    // The attempt timeout derives from the TTL, so check that here. The cell checks the rest.
+    // Check the TTL here, because the attempt timeout derives from it. The cell checks the rest.
     if (!Number.isInteger(ttlMs) || ttlMs < 500 || ttlMs > 86400000) {
       throw invalid(`ttlMs is ${ttlMs}, and must be a whole number from 500 to 86400000`);
     }
@@ -195,7 +195,8 @@ class Lease {
     const { ttlMs } = this.terms;
     [this.sent, this.misses, this.renewal, this.failure] = [sent, 0, undefined, undefined];
     this.deadline = sent + validForMs;
-    // G11: renew a long TTL early, so that the renewal needs no disk write.
+    // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have to
+    // cancel the checkpoint, which takes a disk write.
     this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));
     this.cell.wakeRenewerBy(this.renewAt);
   }
@@ -205,7 +206,8 @@ class Lease {
    * @param {Answer} answer
    */
   _dropMissing(known, { holds, holdCount = 0 }) {
-    if (holdCount > holds.length) return; // the list of holds is truncated
+    // In a truncated list of holds, a missing token doesn't show that its lock was lost.
+    if (holdCount > holds.length) return;
     const listed = new Set(holds.map((hold) => hold.token));
     for (const token of known) {
       if (!listed.has(token) && this.tokens.delete(token) && this._forOneHold) {

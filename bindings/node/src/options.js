@@ -162,7 +162,8 @@ function checkOptions(log, method, options) {
     log.warnOnce(`${method} ${what}`,
       `${method}() ignores ${what} in place of its options: write ${advice}`);
   }
-  return options instanceof AbortSignal ? {} : options; // its `reason` is not the lock option
+  // Drop a signal, or its `reason` property would be read as the lock option of that name.
+  return options instanceof AbortSignal ? {} : options;
 }
 
 module.exports = {

@@ -16,9 +16,10 @@ const RETRY_EVERY_MS = 100;
 const attemptTimeoutMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
 
 /**
- * Returns the timeout of a request's first attempt. With a leader hint it is at least 500 ms, or a
- * short TTL would make every commit of a distant cell overdue, and drop the hint. Without a hint,
- * the attempt may have reached a hung follower, so the retry must not be delayed.
+ * Returns the timeout of a request's first attempt. With a leader hint it is at least 500 ms.
+ * Otherwise, with a short TTL, every commit in a distant cell would be overdue, and the client
+ * would drop the hint. Without a hint there is no such minimum, because the attempt may have
+ * reached a hung follower, and must then be retried soon.
  * @param {number} ttlMs
  * @param {boolean} hasHint
  */

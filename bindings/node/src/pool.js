@@ -9,8 +9,8 @@ const { Lease } = require("./lease.js");
 
 // An idle session stays in the pool for its TTL, but no longer than this.
 const LONGEST_IDLE_MS = 30000;
-// How long the session of a cancelled acquire stays in the pool. If it were closed, calls whose
-// deadline is too short to open a session would all time out.
+// How long the session of a cancelled acquire stays in the pool. If it were closed at once, every
+// call whose deadline is too short to open a new session would time out.
 const LONGEST_SPARE_MS = 5000;
 // Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 const WITHDRAW_WITHIN_MS = 5000;
@@ -33,7 +33,8 @@ class Pool {
   }
 
   /**
-   * Retries a quota error once, after the latest withdrawal has freed its session.
+   * Returns an idle or new session. If the quota of sessions is exhausted, waits until the latest
+   * cancelled acquire has been withdrawn, which frees a session, and retries once.
    * @param {import("./lease.js").Terms} terms
    * @param {import("./abort.js").Scope} signal
    */
@@ -61,7 +62,8 @@ class Pool {
       clearTimeout(this._idle.get(session));
       this._idle.delete(session);
       if (this._open.get(session) === files) return session;
-      this.discard(session); // banning the old certificate would revoke it
+      // The session may use an old certificate, and banning that would revoke the session.
+      this.discard(session);
     }
     const adopt = (/** @type {Lease} */ lease) => this._adopt(lease, files);
     const session = new Changes(await Lease.open(this._cell, terms, signal, adopt));
@@ -130,7 +132,8 @@ class Pool {
   }
 
   /**
-   * Pools a lease that opened after its caller gave up, once its cell is confirmed.
+   * Pools a lease that opened after its caller gave up. It first confirms that the lease belongs to
+   * the client's own cell.
    * @param {Lease} lease
    * @param {object | undefined} files
    */

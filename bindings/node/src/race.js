@@ -13,7 +13,8 @@ const {
 const { ANONYMOUS_REFUSALS } = require("./router.js");
 const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
-// An attempt that its caller cancels sooner than this doesn't count as overdue.
+// A cancelled attempt at the preferred address counts as overdue only if it had been waiting for at
+// least this long, beyond its requested wait.
 const SHORTEST_PATIENCE_MS = 20;
 const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
 
@@ -75,7 +76,8 @@ class Race {
   run(signal) {
     onAbort(signal, () => {
       if (this._isOver) return;
-      // Report an unresponsive node, or all calls with short deadlines would start there.
+      // The caller gave up before the attempt timed out. If the node seems unresponsive, count the
+      // attempt as overdue, or every call with a short deadline would start at that node and fail.
       const { sent = Infinity, isHinted = false } = this._latest || {};
       const isLate = now() > sent + this._waitMs + SHORTEST_PATIENCE_MS;
       if (isHinted || (isLate && this._router.answeredAt <= sent)) this._reportOverdue();
@@ -108,7 +110,8 @@ class Race {
     this._reportOverdue();
     const [router, previous, { change, body }] = [this._router, this._previous(), this._request];
     router.batcher.forget(this);
-    // The first retry after a batch is free, or one lost batch would exhaust the retry budget.
+    // The first retry of a batched change isn't charged to the retry budget. Otherwise the changes
+    // of one lost batch would exhaust the budget.
     const isRetry = !!previous && !previous.isBatch;
     if (!router.admits(isRetry)) return this._beginAfter(jitter(this._attemptTimeoutMs));
     this._unlessOver(() => {
@@ -135,7 +138,7 @@ class Race {
 
   _send() {
     const [router, previous] = [this._router, this._previous()];
-    // A retry asks for a short wait, so that its response soon refills the retry budget.
+    // A retry doesn't long-poll, so that its response arrives soon and refills the retry budget.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
     const { change, unused: opensSession } = this._request;
     const attempt = (change || opensSession) && !this._latest ? router.sendFirst(this._message())
@@ -206,7 +209,8 @@ class Race {
     }, WITHIN_MS);
     timer.unref();
     const response = await attempt.response.catch((error) => {
-      // A lack of descriptors must not skip the cell check.
+      // Fail if the client itself cancelled the status request or had no file descriptor for it.
+      // Otherwise a local shortage would let a response from another cell pass unchecked.
       if (lacksDescriptors(error) || (error instanceof HungUp && !isLate)) throw error;
     }).finally(() => {
       clearTimeout(timer);
@@ -286,7 +290,7 @@ class Race {
     }
   }
 
-  /** With cell:ID, a rejection may come from another cell, so allow a few more attempts. */
+  /** With a pinned cell, retries a rejection a few times, since it may come from another cell. */
   _takeRejectionRetry() {
     return this._router.named && ++this._rejections <= this._router.targets().length + 3;
   }

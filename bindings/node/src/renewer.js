@@ -13,14 +13,17 @@ const { hasCode } = require("./errors.js");
 const { jitter, pauseMs } = require("./pace.js");
 
 const MAX_BATCH = 1000;
-const MAX_TIMEOUT_RATIO = 4; // a large batch may be too slow for a much shorter TTL
+// A lease joins a batch only if its attempt timeout is at most this multiple of the first lease's,
+// because a large batch may be too slow for a lease with a short TTL.
+const MAX_TIMEOUT_RATIO = 4;
 // Limits on current renewals. While the cell is unresponsive, more would only add handshakes.
 const WIDTH = { batches: 4, singles: 64 };
 const SILENT_WIDTH = { batches: 1, singles: 4 };
 // Timers stop while the machine is suspended, so check the clock at least this often.
 const LONGEST_SLEEP_MS = 250;
 const SHORTEST_SLEEP_MS = 5; // each tick scans all leases
-// After this process was paused, timers fire before pending responses have been read.
+// A tick that is STALL_MS late means that the process was paused. Responses may be waiting unread,
+// so wait CATCH_UP_MS before treating any renewal as overdue.
 const STALL_MS = 50;
 const CATCH_UP_MS = 20;
 const PROBE_EVERY_MS = 10000;
@@ -28,7 +31,9 @@ const MAX_STRIKES = 3;
 const HURRY_WITHIN_TIMEOUTS = 4;
 const WARN_AFTER_TIMEOUTS = 2;
 const CANCEL_AFTER_TIMEOUTS = 4;
-const YIELD_FOR_TIMEOUTS = 10; // or until a renewal succeeds
+// For how many attempt timeouts other requests pause, so that the renewer can get a file
+// descriptor. A successful renewal ends the pause early.
+const YIELD_FOR_TIMEOUTS = 10;
 
 /**
  * @typedef {import("./endpoint.js").Target} Target
@@ -54,7 +59,6 @@ const YIELD_FOR_TIMEOUTS = 10; // or until a renewal succeeds
 const placeOf = ({ deadline, misses, attemptTimeout }) => deadline + misses * attemptTimeout;
 
 /**
- * Moves leases from the end of the queue to the batch.
  * @param {Lease[]} batch
  * @param {Lease[]} queue
  */
@@ -80,7 +84,7 @@ class Renewer {
     this._leases = new Set();
     /** @type {Lease[]} the most urgent is last */
     this._due = [];
-    /** @type {Lease[]} added to batches, so that leases come to be renewed together */
+    /** @type {Lease[]} added to batches, to align the leases' renewal times */
     this._nearlyDue = [];
     /** @type {Set<Renewal>} */
     this._current = new Set();
@@ -97,10 +101,7 @@ class Renewer {
     this._wake = () => {};
   }
 
-  /**
-   * Renews the lease until it ends.
-   * @param {Lease} lease
-   */
+  /** @param {Lease} lease */
   add(lease) {
     if (this._isClosed) return;
     this._leases.add(lease);
@@ -118,7 +119,8 @@ class Renewer {
     if (at + ms >= this._wakeAt && this._setTimeout === setTimeout) return;
     [this._wakeAt, this._setTimeout] = [at + ms, setTimeout];
     const wake = this._wake = () => { if (this._wake === wake && !this._isClosed) this._tick(); };
-    // Set both timers, because either setTimeout may be a test's fake that never fires.
+    // Use both the current setTimeout and the one from when this module was loaded, because an
+    // application's test may have replaced either with a fake that never fires.
     for (const set of new Set([setTimeout, setTimeoutOfLoading])) set(wake, ms).unref();
   }
 
@@ -194,7 +196,8 @@ class Renewer {
       const target =
         this._home && this._home !== avoided ? this._home : this._router.choose(avoided);
       const width = this._isSilent ? SILENT_WIDTH : WIDTH;
-      // Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
+      // Count only the attempts that are younger than the next lease's attempt timeout. A lease
+      // with a short TTL can't wait for the longer timeout of another lease's attempt.
       const young = [...this._current]
         .filter(({ attempt, isAnswered }) =>
           !isAnswered && at < attempt.sent + first.attemptTimeout);
@@ -303,7 +306,8 @@ class Renewer {
         if (now() >= old.sent + CANCEL_AFTER_TIMEOUTS * attemptTimeout) old.hangUp();
       }
     }
-    // A proxy's rejection of batches may look like an outage. A single renewal shows which.
+    // A proxy's rejection of batches may look like an outage. If an unbatched renewal then
+    // succeeds, the failure was probably a rejection.
     if (isBatch && (error.code === "ECONNRESET" || error instanceof BadStatus)) {
       this._send(attempt.target, [leases[0]], { isBatch: false, isProbe: true });
     }
@@ -316,7 +320,8 @@ class Renewer {
   }
 
   /**
-   * Backs off after a failure. The renewal stays current meanwhile, which limits retries.
+   * Backs off after a failure. The renewal stays in the set of current ones until the backoff ends,
+   * so its leases aren't retried before then.
    * @param {Renewal} renewal
    */
   _pause(renewal) {

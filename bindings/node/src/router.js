@@ -9,9 +9,11 @@ const { LeaderHint } = require("./hint.js");
 const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
-// While another request lacks a descriptor, polls run only in one window per cycle.
+// While a request other than a poll can't get a file descriptor, waiters' short polls are sent only
+// during one window in each cycle.
 const POLL_CYCLE_MS = 6000;
-const POLL_WINDOW_MS = 1000; // a postponed poll retries within this time
+// Long enough for each postponed poll to be retried within the window.
+const POLL_WINDOW_MS = 1000;
 const MAX_DETACHED = 64;
 // A node of another cell may reject a request with these codes, without sending its cell ID.
 const ANONYMOUS_REFUSALS = ["unknownHost", "unauthenticated"];
@@ -38,7 +40,7 @@ class Router {
     this.batcher = new Batcher(this);
     /** The connection pool for all requests except the renewer's. */
     this.connections = new Connections(credentials, this.hint);
-    /** @type {Error | undefined} the last attempt's error, cleared by any response */
+    /** @type {Error | undefined} the last attempt's error, cleared by a usable response */
     this.lastFailure = undefined;
     this.answeredAt = -Infinity;
     /** @type {Set<object>} unfinished requests, other than polls, that have lacked a descriptor */
@@ -148,7 +150,8 @@ class Router {
       // A firewall that has dropped this connection has probably dropped the idle ones too.
       if (connections.respondedAt <= attempt.sent) connections.closeIdle();
       if (this.answeredAt <= attempt.sent) this._isSilent = true;
-      // An address that has renewed a lease since is only slow. Switching would cost handshakes.
+      // If the address has renewed a lease since this attempt was sent, it is slow but working.
+      // Keep it, because switching to another address would cost handshakes.
       if (attempt.target.renewedAt <= attempt.sent) this._moveOn(attempt);
     }
     attempt.hasMissed = true;
@@ -174,7 +177,8 @@ class Router {
    * @param {Attempt} attempt
    */
   keepDetached(attempt) {
-    if (!this.connections.attempts.has(attempt)) return; // its connection may have been reused
+    // Leave a finished attempt alone, because another request may be using its connection by now.
+    if (!this.connections.attempts.has(attempt)) return;
     if (--attempt.users > 0) return;
     attempt.unref();
     this._detached.add(attempt);

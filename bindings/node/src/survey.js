@@ -7,8 +7,10 @@ const { OtherCell, readAnswer } = require("./answer.js");
 
 // Upper bounds on how long an unresponsive address delays the client's first lock.
 const WITHIN_MS = 3000;
-const WITH_MEMBERS_MS = 1000; // if the cell has a member for each address
-const AFTER_A_MAJORITY_MS = 250; // once most addresses report this cell
+// Applies once a node reports at least as many members as the client has addresses.
+const WITH_MEMBERS_MS = 1000;
+// Applies once a majority of the addresses have reported the expected cell.
+const AFTER_A_MAJORITY_MS = 250;
 const STATUS = { method: "GET", path: "/v1/status?stale=true" };
 
 /**
