@@ -14,7 +14,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   /** A node's error message for another cell's session starts with this protocol-defined text. */
   private static final String FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
 
-  /** The cell's own rejections, by error code and status. A proxy may reuse these statuses. */
+  /** The cell's own rejections. The code must match too, as a proxy may send the same status. */
   private static final Map<Integer, List<String>> FINAL_CODES = Map.ofEntries(
       Map.entry(400, List.of("invalidArgument")),
       Map.entry(403, List.of("permissionDenied", "unauthenticated")),
@@ -37,7 +37,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   static class Unusable extends IOException {
     private static final long serialVersionUID = 1;
 
-    /** The HTTP status, or 0 if a node understood the request, so the route is supported. */
+    /** The HTTP status, or 0 if the response shows that a node supports the request's route. */
     final int status;
 
     Unusable(String message) {
@@ -101,7 +101,6 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     throw new Unusable(summaryOf(status, text.get()), isOutage ? 0 : status);
   }
 
-  /** Returns the response's error, or null. */
   HoldfastException error() {
     if (fields.get("error") instanceof Map<?, ?> error) {
       String code = String.valueOf(error.get("code"));
@@ -143,7 +142,6 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     return fields.get(name) instanceof List<?> list ? list : List.of();
   }
 
-  /** Returns the named field as an object, which is empty if the field is not an object. */
   Answer object(String name) {
     return part(fields.get(name));
   }

@@ -22,7 +22,10 @@ final class BatchSupport {
             && !TRANSIENT_STATUSES.contains(got.status);
   }
 
-  /** A proxy's rejection of batches may look like an outage. A single renewal shows which. */
+  /**
+   * A proxy's rejection of batches may look like an outage. If an unbatched renewal then succeeds,
+   * the failure was probably a rejection.
+   */
   static boolean mayBeRefusal(Throwable error) {
     if (error instanceof Answer.Unusable got) {
       return got.status != 0;

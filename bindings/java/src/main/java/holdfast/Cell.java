@@ -8,13 +8,14 @@ import java.util.concurrent.CompletableFuture;
 final class Cell {
   static final long OPEN_WITHIN_MS = 30_000;
   static final long CLOSE_WITHIN_MS = 10_000;
-  // The most concurrent requests that open or close sessions. A larger burst would slow down the
-  // responses, and each slow response causes retries.
+  // The limit on concurrent requests that open or close sessions. A larger burst would slow down
+  // the responses, and each slow response causes retries.
   private static final int MAX_OPENINGS = 64;
   private static final int MAX_BRIEF_REQUESTS = 128; // so that a burst reuses connections
 
   static {
-    // Preload classes: loading from a directory needs a descriptor, and the JVM tries only once.
+    // Preload classes. Loading a class from a directory needs a file descriptor, and if none is
+    // free, the JVM never retries the load.
     List.of(Answer.class, Attempt.class, Batch.class, BatchSupport.class, DistributedLock.class,
         Grant.class, HoldfastException.class, Json.class, Leader.class, LeaderLoop.class,
         LeaderObserver.class, LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class,
@@ -85,7 +86,7 @@ final class Cell {
     return flaw != null || id == null || id.equals(other) ? flaw : Survey.twoCells(id, other);
   }
 
-  /** Binds the client to this cell permanently, unless the endpoints lead to another too. */
+  /** Binds the client permanently to this cell. Fails if the endpoints also lead to another. */
   CompletableFuture<Void> confirm(String found, Scope caller) {
     if (survey == null || survey.isCompletedExceptionally()) {
       survey = Survey.run(this, found).thenRun(() -> id = found); // it outlives a cancelled caller

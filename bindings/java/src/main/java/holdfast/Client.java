@@ -24,7 +24,8 @@ import java.util.function.Function;
  */
 public final class Client implements AutoCloseable {
   static final long FOR_EVER_MS = Long.MAX_VALUE / 4;
-  // How long past its timeout a call waits for an unresponsive cell, and the least total wait.
+  // If the cell is unresponsive, a call with a timeout waits for TIMEOUT_GRACE_MS beyond that
+  // timeout, and for at least SHORTEST_PATIENCE_MS in total.
   private static final long TIMEOUT_GRACE_MS = 500;
   private static final long SHORTEST_PATIENCE_MS = 2000;
 
@@ -155,7 +156,8 @@ public final class Client implements AutoCloseable {
    *     names
    */
   public DistributedLock getLock(String name, LockOptions options) {
-    // A re-entrant call ignores its options, so it could believe that it holds more than it does.
+    // A re-entrant call ignores its options, so its caller could believe that it holds names or
+    // permits that were never acquired.
     if (!options.isOneExclusiveLock()) {
       throw new IllegalArgumentException("getLock locks one name exclusively;"
           + " use reentrantLock for shared, withNames, withCapacity or withPermits");
@@ -289,8 +291,8 @@ public final class Client implements AutoCloseable {
       String name, LockOptions options, long timeoutMs, Executor completing) {
     var wish = new Session.Wish(options.body(name, timeoutMs > 0), timeoutMs);
     var result = new CompletableFuture<Grant>();
-    // A thread that runs one callback of a future may run all the others. So the loop's thread must
-    // never have a callback on the future that the application receives.
+    // A thread that runs one callback of a future may also run the future's other callbacks. The
+    // loop must not run the application's callbacks, so it listens to isOver instead of result.
     var isOver = new CompletableFuture<Void>();
     result.whenComplete((grant, error) -> isOver.complete(null));
     CompletableFuture<Grant> outcome = Loop.start(() -> {

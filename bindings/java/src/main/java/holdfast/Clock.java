@@ -21,8 +21,8 @@ final class Clock {
   static long nowMs() {
     while (true) {
       Offsets known = OFFSETS.get();
-      // Read awakeMs() twice, or preemption would look like a jump of the wall clock. A jump must
-      // remain rare, because opening /proc/uptime takes a lock in the JDK.
+      // Read awakeMs() before and after the wall clock, or preemption between the reads would look
+      // like a jump of the wall clock. Each jump opens /proc/uptime, which takes a lock in the JDK.
       long beforeMs = awakeMs();
       long byWallMs = System.currentTimeMillis() - known.wallMs;
       long afterMs = awakeMs();

@@ -53,10 +53,13 @@ final class Connections {
     return attempt;
   }
 
-  /** Drops idle connections, which may be dead too, unless one worked or the delay is local. */
+  /**
+   * Drops the idle connections after an overdue attempt, because they may be dead too. Keeps them
+   * if a response has arrived since the attempt was sent, or if our own HTTP threads are behind.
+   */
   void reconnectAfter(Attempt overdue) {
     if (respondedAtMs <= overdue.sentMs && !workers.isBehind()) {
-      // A new transport needs a thread, whereas the old one can open connections without one.
+      // At the thread limit, keep the old transport. Its replacement would need a new thread.
       retire(each -> each.mayHaveIdleConnections() && Threads.canStart());
     }
   }

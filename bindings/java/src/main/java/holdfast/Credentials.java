@@ -22,7 +22,8 @@ import javax.net.ssl.TrustManagerFactory;
 final class Credentials {
   private static final long REREAD_EVERY_MS = 1000;
   private static final char[] PASSWORD = "in memory".toCharArray();
-  // Matches key material given as a path: PEM, or base64. Path drops "//", so lines may be short.
+  // Matches key material given as a path: PEM, or base64. Path collapses "//", so a line of base64
+  // may be shorter than usual.
   private static final Pattern MAY_BE_A_KEY =
       Pattern.compile("\\n|-----|(MI|MH|MC4C|MEcC|LS0t)[\\w+/]{40}|[A-Za-z0-9+]{70}");
 
@@ -51,7 +52,7 @@ final class Credentials {
         read();
       }
     } catch (IOException | GeneralSecurityException | IllegalArgumentException error) {
-      // The files may not match during a rotation, so keep the old ones.
+      // During a rotation, the certificate and the key may not match. Keep the loaded ones.
     }
     return context;
   }
@@ -64,7 +65,8 @@ final class Credentials {
     var read = List.of(textOf(config.caCert, "the CA (HOLDFAST_CACERT)"),
         textOf(config.cert, "the certificate (HOLDFAST_CERT)"),
         textOf(config.key, "the key (HOLDFAST_KEY)"));
-    // Keep the old certificate if its dates are better: the issuer's clock may be ahead.
+    // Don't replace a certificate with one of a lower validityRank. For example, a new certificate
+    // isn't valid yet if its issuer's clock is ahead.
     if (!read.equals(contents) && (contents.isEmpty() || config.cert == null
         || validityRank(read.get(1)) >= validityRank(contents.get(1)))) {
       var made = SSLContext.getInstance("TLS");
@@ -75,7 +77,7 @@ final class Credentials {
     }
   }
 
-  /** Returns 0 if not yet valid, 1 if expired (it can still renew leases, A11), 2 if valid. */
+  /** Ranks a chain: 0 if not yet valid, 1 if expired (it can still renew, A11), 2 if valid. */
   private static int validityRank(String pem) throws IOException, GeneralSecurityException {
     var chain = Stream.of(Pem.certificates(pem)).map(X509Certificate.class::cast).toList();
     var now = new Date();

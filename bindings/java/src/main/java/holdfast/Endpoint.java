@@ -137,8 +137,9 @@ final class Endpoint {
     if (scope.reason() != null) {
       return CompletableFuture.failedFuture(scope.reason());
     }
-    // HttpClient can't set the Host header, so a URL with one address keeps its name, for virtual
-    // hosts. That applies only while DNS works, because the JDK resolves the name for each request.
+    // HttpClient takes the Host header from the URL, and virtual hosts need the name there. So if a
+    // URL endpoint has only one address, send to the name. While DNS is failing or slow, use the
+    // address, because the JDK would resolve the name for each request.
     boolean keepsName = isUrl && targets.size() == 1 && Clock.nowMs() < dnsWorksUntilMs;
     String url =
         origin(keepsName ? uri.getHost() : address) + uri.getRawPath() + request.pathAndQuery();

@@ -74,7 +74,8 @@ public final class Grant implements AutoCloseable {
     try {
       Loop.await(release());
     } catch (LockLostException loss) {
-      // Throw a new exception: try-with-resources can't suppress the one that its body threw.
+      // Throw a new exception. The body of a try-with-resources may have thrown this same one, and
+      // an exception can't be added to itself as suppressed.
       throw newLoss(loss.getCause());
     } catch (HoldfastException unanswered) {
       // The client keeps retrying, and otherwise the lease expires.
@@ -164,7 +165,8 @@ public final class Grant implements AutoCloseable {
     if (lease.terms.minHoldMs() == 0) {
       return session.release(holds, scope).thenRun(() -> pool.keepIdle(session));
     }
-    // A release would skip the minimum hold time, so close the lease. Renew first to detect loss.
+    // A release request would free the lock before its minimum hold time, so close the lease
+    // instead. Closing doesn't report a lost lock, so renew first to detect that.
     return lease.post("/renew", Map.of(), scope)
         .thenCompose(renewed -> scope.bound(pool.discard(session)).thenApply(deleted -> null));
   }

@@ -107,7 +107,8 @@ public final class Holdfast implements AutoCloseable {
       return result.isCompletedExceptionally() || holds.isEmpty();
     }).thenCompose(isOpen -> !isOpen ? CompletableFuture.completedFuture(null)
         : session.withdraw(lease.scope).handle((done, error) -> {
-          if (error != null) { // or the lease may keep a grant that no caller has
+          // If the withdrawal fails, stop renewing: the lease may hold a grant that no caller has.
+          if (error != null) {
             lease.scope.end(new LockLostException(Loop.unwrap(error)));
           }
           return null;

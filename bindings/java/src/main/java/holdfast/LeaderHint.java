@@ -10,7 +10,8 @@ import java.util.function.Supplier;
  * node accepts every request.
  */
 final class LeaderHint {
-  // An attempt at the hint must time out before a follower would detect a hung leader (650 ms).
+  // An attempt at the hinted leader must time out before a follower would detect that the leader is
+  // hung (650 ms). Otherwise a stale hint would slow down a failover.
   private static final long PATIENCE_MS = 250;
   private static final long FIRST_PAUSE_MS = 1000;
   private static final long LONGEST_PAUSE_MS = 30_000;
@@ -62,7 +63,7 @@ final class LeaderHint {
     }
   }
 
-  /** Drops the hint if it is this target, where an attempt has failed or may have. */
+  /** Drops the hint if it is this target, which seems to have failed or to be a follower. */
   void dropIfAt(Target target) {
     if (target.equals(leader)) {
       leader = null;

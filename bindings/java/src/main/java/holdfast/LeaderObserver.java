@@ -82,7 +82,8 @@ public final class LeaderObserver implements AutoCloseable {
       return readState();
     } else {
       Answer events = pollEvents();
-      // A new cell's cursor is 0, for which the cell never reports that events were compacted.
+      // A new cell's cursor is 0, and a poll from 0 omits compacted events without an error. After
+      // such a poll, read the lock even if no event arrived.
       mayHaveChanged = !events.list("items").isEmpty() || cursor.equals("0");
       boolean isBehind = mayHaveChanged && Boolean.TRUE.equals(events.fields().get("more"));
       cursor = isBehind ? null : events.text("upto");
@@ -97,7 +98,8 @@ public final class LeaderObserver implements AutoCloseable {
     Request request = Reads.lock(name);
     long known = newestTerm;
     var describes = request.check;
-    // Reads are linearizable, but without the Holdfast-Cell header one may reach another cell.
+    // Reject an older term. Reads are linearizable, but a response without the Holdfast-Cell header
+    // may come from a restored copy of the cell.
     request.check = lock -> termOf(lock) != 0 && termOf(lock) < known
         ? "the response is stale: its leader's token is below " + known : describes.apply(lock);
     Answer lock = read(request);
@@ -120,7 +122,8 @@ public final class LeaderObserver implements AutoCloseable {
   }
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
-    request.failsOnTls = !hasReported; // later, a TLS error may be a certificate rotation
+    // Fail on a TLS error only before the first report. Later, a certificate rotation may cause it.
+    request.failsOnTls = !hasReported;
     return Reads.await(call -> ask(request, call), clientScope, scope);
   }
 
@@ -153,7 +156,10 @@ public final class LeaderObserver implements AutoCloseable {
     return over;
   }
 
-  /** Returns an election leader's token, or else 0. A shared lock's first token may decrease. */
+  /**
+   * Returns the token of an election's leader, or else 0. Other kinds of lock have no terms: the
+   * token of a shared lock's first holder may decrease.
+   */
   private static long termOf(Answer lock) {
     return lock.text("kind").equals("election") ? Leader.of(lock).map(Leader::token).orElse(0L) : 0;
   }

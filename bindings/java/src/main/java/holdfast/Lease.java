@@ -16,7 +16,7 @@ final class Lease {
 
   /** The parameters of a lease. A session is reused only for a lock with the same terms. */
   record Terms(long ttlMs, long minHoldMs) {
-    // The attempt timeout derives from the TTL, so check that here. The cell checks the rest.
+    // Check the TTL here, because the attempt timeout derives from it. The cell checks the rest.
     Terms {
       if (ttlMs < 500 || ttlMs > 86_400_000) {
         throw new IllegalArgumentException(
@@ -208,7 +208,10 @@ final class Lease {
     });
   }
 
-  /** Applies a response. `known` has the tokens held at send time; later ones may be missing. */
+  /**
+   * Applies a response. `known` has the tokens that were held when the request was sent. Only those
+   * can be found lost, because the response may omit later grants.
+   */
   void learn(Set<String> known, Answer answer) {
     if (HoldfastException.hasCode(answer.error(), "leaseNotFound")) {
       scope.end(new LockLostException(answer.error()));
@@ -218,7 +221,8 @@ final class Lease {
     }
     extend(answer);
     if (answer.number("holdCount") > answer.list("holds").size()) {
-      return; // the list of holds is truncated
+      // In a truncated list of holds, a missing token doesn't show that its lock was lost.
+      return;
     }
     var missing = new HashSet<>(known);
     answer.objects("holds").forEach(hold -> missing.remove(hold.text("token")));
@@ -238,7 +242,8 @@ final class Lease {
       misses = 0;
       renewal = null;
       failure = null;
-      // G11: renew a long TTL early, so that the renewal needs no disk write.
+      // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have
+      // to cancel the checkpoint, which takes a disk write.
       renewAtMs = sentMs + (ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000));
     }
   }

@@ -33,7 +33,6 @@ final class LocalLocks {
     }
   }
 
-  /** Returns the name's entry if the current thread owns it, or else null. */
   synchronized Entry owned(String name) {
     Entry entry = entries.get(name);
     return entry != null && entry.mutex.isHeldByCurrentThread() ? entry : null;

@@ -83,7 +83,7 @@ final class LockedWork<T> {
     }
   }
 
-  /** The callbacks that submit() has registered may be late, so this checks their conditions. */
+  /** Checks again for cancellation and loss, because submit()'s callbacks may run late. */
   private void startIfWanted(Grant grant) {
     if (result.isDone()) {
       skip(grant, CancellationException::new);
@@ -110,7 +110,8 @@ final class LockedWork<T> {
       Throwable why = failure instanceof CompletionException && failure.getCause() != null
           ? failure.getCause() : failure;
       if (Loop.unwrap(error) instanceof LockLostException loss) {
-        var copy = grant.newLoss(loss.getCause()); // the work may have failed with `loss`
+        // Copy the loss: the work may have thrown this same exception, which can't suppress itself.
+        var copy = grant.newLoss(loss.getCause());
         if (why == null) {
           why = copy;
         } else {

@@ -18,13 +18,13 @@ final class Log {
   private int losses;
   private Future<?> window = CompletableFuture.completedFuture(null);
 
-  /** With a null logger, nothing is logged. */
   Log(System.Logger logger) {
     this.logger = logger;
   }
 
   static Log toSystemLogger() {
-    // Load the time zones now. Later, a lack of file descriptors would break them permanently.
+    // Load the time zones now, for the logger's timestamps. If the first load failed for lack of a
+    // file descriptor, the JVM would never retry it.
     ZoneId.systemDefault().getRules();
     return new Log(System.getLogger("holdfast"));
   }

@@ -16,10 +16,12 @@ import java.util.function.Supplier;
 
 /**
  * The package's threads, which all clients share. They start before the first request, and exit
- * only when no lease or request remains, because the process may reach its thread limit meanwhile.
+ * only when no lease or request remains, because at the process's thread limit they couldn't be
+ * started again.
  *
- * <p>While there is a lease, renewals must share no mutex with callers. Unlocking wakes only one
- * waiter. If that is a virtual thread, the others wait until it gets a carrier.
+ * <p>While there is a lease, renewals must share no mutex with callers. Unlocking a mutex wakes
+ * only one waiter. If that is a caller's virtual thread, a renewal would wait until the virtual
+ * thread gets a carrier thread.
  */
 final class Loop {
   private static final List<ThreadPoolExecutor> POOLS = new ArrayList<>();
@@ -88,8 +90,9 @@ final class Loop {
   }
 
   /**
-   * Returns the executor that passes this outcome to application code. Without a lease, the thread
-   * limit may leave only the calling thread, which must not be the loop's.
+   * Returns the executor that passes this outcome to application code. If the outcome is already
+   * known and the package's threads can't be started, that is the calling thread. So don't call
+   * this on the loop's thread.
    */
   static Executor callbacksOf(CompletableFuture<?> outcome) {
     return outcome.isDone() && !keepThreads() ? Runnable::run : CALLBACKS;
@@ -149,7 +152,8 @@ final class Loop {
       return false;
     }
     try {
-      // Either a concurrent start() sees this write, or the second check sees that call.
+      // A concurrent start() either sees keepsThreads as false and restarts the threads, or is seen
+      // by the second isIdle() below.
       keepsThreads = false;
       if (!isIdle()) {
         keepsThreads = true;

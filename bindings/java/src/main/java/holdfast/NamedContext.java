@@ -38,8 +38,9 @@ final class NamedContext extends SSLContextSpi {
   }
 
   /**
-   * Returns an error if any handshake accepted a certificate by its common name alone, which may be
-   * a client's. It covers all connections, because a body handler can't identify its own.
+   * Returns an error if any handshake accepted a certificate that has no DNS name, only a matching
+   * common name. That could be a client's certificate. The check covers all connections, because a
+   * response's body handler can't tell which connection it is on.
    */
   synchronized CertificateException refusal() {
     unchecked.removeIf(this::check);

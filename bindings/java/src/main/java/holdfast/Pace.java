@@ -4,7 +4,7 @@ import java.util.concurrent.ThreadLocalRandom;
 
 /** Timeouts and backoff for the attempts of a request. */
 final class Pace {
-  /** The shortest waitMs that a node accepts. A longer one ties up a connection. */
+  /** The shortest waitMs that a node accepts. A request with a longer wait is a long poll. */
   static final long SHORT_WAIT_MS = 100;
 
   private static final long FIRST_PAUSE_MS = 10;
@@ -17,9 +17,10 @@ final class Pace {
   }
 
   /**
-   * Returns the timeout of a request's first attempt. With a leader hint it is at least 500 ms, or
-   * a short TTL would make every commit of a distant cell overdue, and drop the hint. Without a
-   * hint, the attempt may have reached a hung follower, so the retry must not be delayed.
+   * Returns the timeout of a request's first attempt. With a leader hint it is at least 500 ms.
+   * Otherwise, with a short TTL, every commit in a distant cell would be overdue, and the client
+   * would drop the hint. Without a hint there is no such minimum, because the attempt may have
+   * reached a hung follower, and must then be retried soon.
    */
   static long firstAttemptTimeoutMs(long ttlMs, boolean hasHint) {
     return hasHint ? Math.max(attemptTimeoutMs(ttlMs), 500) : attemptTimeoutMs(ttlMs);

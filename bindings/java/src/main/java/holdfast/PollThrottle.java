@@ -4,13 +4,15 @@ import java.util.HashSet;
 import java.util.Set;
 
 /**
- * Keeps polls from taking every freed file descriptor. Opening a session fails after 30 s, and a
- * new change may have a timeout, whereas a waiter keeps its place in the queue without polling.
+ * Keeps waiters' polls from taking every freed file descriptor. Other requests go first because
+ * they have time limits, whereas a waiter keeps its place in the queue without polling.
  */
 final class PollThrottle {
-  // While another request lacks a descriptor, polls run only in one window per cycle.
+  // While a request other than a poll can't get a file descriptor, waiters' short polls are sent
+  // only during one window in each cycle.
   private static final long POLL_CYCLE_MS = 6000;
-  private static final long POLL_WINDOW_MS = 1000; // a postponed poll retries within this time
+  // Long enough for each postponed poll to be retried within the window.
+  private static final long POLL_WINDOW_MS = 1000;
 
   // The unfinished requests, other than polls, that have failed to get a file descriptor.
   private final Set<Request> starved = new HashSet<>();

@@ -13,8 +13,8 @@ import java.util.concurrent.Future;
 final class Pool {
   // An idle session stays in the pool for its TTL, but no longer than this.
   private static final long LONGEST_IDLE_MS = 30_000;
-  // How long the session of a cancelled acquire stays in the pool. If it were closed, calls whose
-  // deadline is too short to open a session would all time out.
+  // How long the session of a cancelled acquire stays in the pool. If it were closed at once, every
+  // call whose deadline is too short to open a new session would time out.
   private static final long LONGEST_SPARE_MS = 5000;
   // Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
   private static final long WITHDRAW_WITHIN_MS = 5000;
@@ -31,7 +31,10 @@ final class Pool {
     this.cell = cell;
   }
 
-  /** Retries a quota error once, after the latest withdrawal has freed its session. */
+  /**
+   * Returns an idle or new session. If the quota of sessions is exhausted, waits until the latest
+   * cancelled acquire has been withdrawn, which frees a session, and retries once.
+   */
   CompletableFuture<Session> take(Lease.Terms terms, Scope scope) {
     CompletableFuture<?> awaited = withdrawal;
     return reuseOrOpen(terms, scope).exceptionallyCompose(error ->
@@ -53,7 +56,8 @@ final class Pool {
         if (open.get(session) == files) {
           return CompletableFuture.completedFuture(session);
         }
-        discard(session); // banning the old certificate would revoke it
+        // The session may use an old certificate, and banning that would revoke the session.
+        discard(session);
       }
     }
     return Lease.open(cell, terms, scope, lease -> adopt(lease, files)).thenApply(lease -> {
@@ -63,7 +67,7 @@ final class Pool {
     });
   }
 
-  /** Pools a lease that opened after its caller gave up, once its cell is confirmed. */
+  /** Pools a lease that opened after its caller gave up, if it is from the client's own cell. */
   private void adopt(Lease lease, Object files) {
     if (isClosed) {
       lease.closeUnused();

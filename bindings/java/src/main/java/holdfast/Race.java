@@ -16,7 +16,8 @@ import javax.net.ssl.SSLException;
  * overdue attempt isn't cancelled, because its slow response may be the only one.
  */
 final class Race {
-  // An attempt that its caller cancels sooner than this doesn't count as overdue.
+  // A cancelled attempt at the preferred address counts as overdue only if it had been waiting for
+  // at least this long, beyond its requested wait.
   private static final long SHORTEST_PATIENCE_MS = 20;
   private static final int MAX_TIMEOUTS_BEHIND = 10;
   private static final long LINGER_MS = 5000; // a detached attempt may keep a Transport open
@@ -48,7 +49,8 @@ final class Race {
       if (!result.isDone() && latest != null && latest.isUnderWay() && request.followsHint()) {
         router.hint.dropIfAt(latest.target);
       }
-      // Report an unresponsive node, or all calls with short deadlines would start there.
+      // The caller gave up before the attempt timed out. If the node seems unresponsive, count the
+      // attempt as overdue, or every call with a short deadline would start at that node and fail.
       if (!result.isDone() && latest != null && !router.hasAnswerSince(latest)
           && Clock.nowMs() > latest.sentMs + latest.request.waitMs + SHORTEST_PATIENCE_MS) {
         reportOverdue();
@@ -70,12 +72,13 @@ final class Race {
     }
     reportOverdue();
     boolean isRetry = previous() != null;
-    // The first retry after a batch is free, or one lost batch would exhaust the retry budget.
+    // The first retry of a batched change isn't charged to the retry budget. Otherwise the changes
+    // of one lost batch would exhaust the budget.
     if (!router.admits(request, isRetry && latest.carrier == null)) {
       beginAfter(Pace.jitter(attemptTimeoutMs));
       return;
     }
-    // A retry asks for a short wait, so that its response soon refills the retry budget.
+    // A retry doesn't long-poll, so that its response arrives soon and refills the retry budget.
     Attempt attempt = latest == null && request.followsHint() ? router.sendFirst(request)
         : router.connections.send(
             router.choose(previous()), isRetry ? request.withShortWait() : request);
@@ -117,7 +120,9 @@ final class Race {
       if (flaw != null) {
         onFailure(attempt, new Answer.Foreign(flaw));
       } else if (error == Attempt.HUNG_UP || Transport.lacksDescriptors(error)) {
-        onFailure(attempt, error); // a lack of descriptors must not skip the cell check
+        // Fail if the client itself cancelled the status request or had no file descriptor for it.
+        // Otherwise a local shortage would let a response from another cell pass unchecked.
+        onFailure(attempt, error);
       } else {
         onAnswer(attempt, new Answer(answer.fields(), answer.sentMs(), origin));
       }
@@ -178,7 +183,7 @@ final class Race {
     }
   }
 
-  /** With cell:ID, a rejection may come from another cell, so allow a few more attempts. */
+  /** With a pinned cell, retries a rejection a few times, since it may come from another cell. */
   private boolean takeRejectionRetry() {
     return !router.named.isEmpty() && ++rejections <= router.targets().size() + 3;
   }

@@ -21,7 +21,10 @@ final class Reads {
     return request;
   }
 
-  /** Lists keys only for the revision, which is a valid event cursor, unlike a lock's own. */
+  /**
+   * Lists keys, only to get the cell's current revision as an event cursor. The lock's own revision
+   * won't do, because its events may have been compacted.
+   */
   static Request cursor(String name) throws HoldfastException {
     return requiring("revision", get("/v1/keys?limit=1&prefix=" + encoded(name), Map.of()));
   }

@@ -20,10 +20,16 @@ final class Renewal {
   /** When the attempt becomes overdue, or the backoff after its failure ends. */
   long untilMs;
 
-  /** A probe is an extra attempt that connects or tests for batch support. It's never current. */
+  /**
+   * A probe is an extra attempt that opens a connection or tests for batch support. It doesn't
+   * count against the limit on renewals, or delay the regular attempts of its lease.
+   */
   boolean isProbe;
 
-  /** True if the cell processed it, so that its backoff delays only its own leases. */
+  /**
+   * True if the cell processed the renewal. It then no longer counts against the limit on
+   * concurrent renewals, so its backoff doesn't delay other leases.
+   */
   boolean isAnswered;
 
   private final List<Set<String>> tokens; // each lease's tokens when the attempt was sent

@@ -21,21 +21,28 @@ import java.util.concurrent.Future;
  */
 final class Renewer {
   private static final int MAX_BATCH = 1000;
-  private static final int MAX_TIMEOUT_RATIO = 4; // a batch may be too slow for a short TTL
+  // A lease joins a batch only if its attempt timeout is at most this multiple of the first
+  // lease's, because a large batch may be too slow for a lease with a short TTL.
+  private static final int MAX_TIMEOUT_RATIO = 4;
   // Limits on current renewals. While the cell is unresponsive, more would only add handshakes.
   private static final Width USUAL_WIDTH = new Width(4, 64);
   private static final Width SILENT_WIDTH = new Width(1, 4);
   // Timers stop while the machine is suspended, so check the clock at least this often.
   private static final long LONGEST_SLEEP_MS = 250;
   private static final long SHORTEST_SLEEP_MS = 5; // each tick scans all leases
-  // After this process was paused, timers fire before pending responses have been read.
+  // A tick that is STALL_MS late means that the process was paused. Responses may be waiting
+  // unread, so wait CATCH_UP_MS before treating any renewal as overdue.
   private static final long STALL_MS = 50;
   private static final long CATCH_UP_MS = 20;
   private static final long KEEP_ALIVE_MS = 30_000; // newer JDKs' idle timeout for connections
-  private static final int MAX_TIMEOUTS_BEHIND = 4; // of about ten until the lease's deadline
+  // For how many attempt timeouts a retry may be postponed while our own HTTP threads are behind. A
+  // due lease has at least about ten such timeouts until its deadline.
+  private static final int MAX_TIMEOUTS_BEHIND = 4;
   private static final int WARN_AFTER_TIMEOUTS = 2;
   private static final int CANCEL_AFTER_TIMEOUTS = 4;
-  private static final int YIELD_FOR_TIMEOUTS = 10; // or until a renewal succeeds
+  // For how many attempt timeouts other requests pause, so that the renewer can get a file
+  // descriptor. A successful renewal ends the pause early.
+  private static final int YIELD_FOR_TIMEOUTS = 10;
 
   private record Width(int batches, int singles) {}
 
@@ -64,7 +71,6 @@ final class Renewer {
         task -> Loop.urgentlyAfter(0, task), router.hint);
   }
 
-  /** Renews the lease until it ends. */
   void add(Lease lease) {
     leases.add(lease);
     // Open the renewer's connection now, while a file descriptor is still available.
@@ -169,7 +175,8 @@ final class Renewer {
       long nowMs = Clock.nowMs();
       Target target = choose(first.renewal == null ? null : first.renewal.attempt);
       boolean isBatch = supportOf(target).takesBatches();
-      // Count by the next lease's timeout: a short TTL can't wait for a long TTL's attempt.
+      // Count only the attempts that are younger than the next lease's attempt timeout. A lease
+      // with a short TTL can't wait for the longer timeout of another lease's attempt.
       long young = current.stream()
           .filter(each -> !each.isAnswered && nowMs < each.attempt.sentMs + first.attemptTimeoutMs)
           .count();
@@ -307,7 +314,7 @@ final class Renewer {
     }
   }
 
-  /** Backs off after a failure. The renewal stays current meanwhile, which limits retries. */
+  /** Backs off after a failure. The renewal stays current until then, so its leases wait too. */
   private void pause(Renewal renewal) {
     renewal.untilMs = Clock.nowMs() + Pace.pauseMs(renewal.misses, renewal.attemptTimeoutMs);
     wakeBy(renewal.untilMs);

@@ -52,7 +52,10 @@ final class Request {
     return method.equals("GET") && waitMs > 0 ? path + "&waitMs=" + waitMs : path;
   }
 
-  /** Renewal attempts overlap, so ask the node to wait 30 s for a slow leader instead of 3 s. */
+  /**
+   * Asks the node to wait up to 30 s for a slow leader, instead of the default 3 s. The long wait
+   * delays no retry, because the renewer starts the next attempt without cancelling this one.
+   */
   String[] headers() {
     return path.endsWith("/renew")
         ? new String[] {"Content-Type", "application/json", "Holdfast-Timeout-Ms", "30000"}

@@ -30,7 +30,7 @@ final class Router {
 
   final PollThrottle pollThrottle = new PollThrottle();
 
-  /** The last attempt's error, cleared by any response. */
+  /** The last attempt's error, cleared by a usable response. */
   volatile Throwable lastFailure;
 
   private final Batcher batcher;
@@ -53,7 +53,10 @@ final class Router {
     batcher = new Batcher(connections);
   }
 
-  /** Returns an error message unless the ID's first half matches the pinned cell's, or null. */
+  /**
+   * Returns null if no cell is pinned, or if the ID is that of the pinned cell or a restored copy,
+   * which has the same first half. Otherwise returns an error message.
+   */
   String checkFamily(String id) {
     return id.startsWith(named.substring(0, named.length() / 2)) ? null
         : "a node belongs to cell " + id + ", but the endpoints name cell " + named;
@@ -150,12 +153,14 @@ final class Router {
 
   void onOverdue(Attempt attempt, Connections pool) {
     if (attempt.isHinted) {
-      attempt.miss(); // it says nothing about the preferred address
+      // An attempt at the leader hint says nothing about the preferred address.
+      attempt.miss();
       return;
     }
     isSilent |= !hasAnswerSince(attempt);
     pool.reconnectAfter(attempt);
-    // An address that has renewed a lease since is only slow. Switching would cost handshakes.
+    // If the address has renewed a lease since this attempt was sent, it is slow but working. Keep
+    // it, because switching to another address would cost handshakes.
     if (renewedAtMs.getOrDefault(attempt.target, Long.MIN_VALUE) <= attempt.sentMs) {
       moveOn(attempt);
     }
@@ -177,7 +182,9 @@ final class Router {
       hasMetOtherCell = true;
       lastFailure = error;
     }
-    lastFailure = hasMetOtherCell ? lastFailure : error; // a wrong-cell error explains more
+    // Keep an earlier error about another cell, which tells the user more than a later failure
+    // does.
+    lastFailure = hasMetOtherCell ? lastFailure : error;
     if (Transport.lacksDescriptors(error)) {
       // Free descriptors for renewals. Waiters keep their places in the cell's queues.
       shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;
@@ -188,7 +195,7 @@ final class Router {
     }
   }
 
-  /** Lets an attempt continue after its request. Above the limit, cancels the oldest one. */
+  /** Lets an attempt outlive its request. Above MAX_DETACHED, cancels the oldest such attempt. */
   void keepDetached(Attempt attempt) {
     detached.add(attempt);
     attempt.scope.onEnd(() -> detached.remove(attempt));

@@ -9,7 +9,7 @@ import java.util.concurrent.Future;
 import java.util.function.Function;
 import java.util.function.Supplier;
 
-/** A cancellation scope. It ends with any parent. Its work then fails with its reason. */
+/** A cancellation scope. When it or any parent ends, its work fails with the given reason. */
 final class Scope {
   private static final Throwable DONE = new CancellationException("the work has ended");
 

@@ -94,7 +94,8 @@ final class Session {
         granted.forEach(hold -> lease.tokens.add(hold.token()));
         result.complete(granted);
       } else if (router.mayWaitLong(wish)) {
-        // Poll briefly after a hinted response: the preferred address may be unresponsive.
+        // If the response came from the leader hint, keep the next poll short. That poll goes to
+        // the preferred address, which may be hung.
         long longestMs = answer.isHinted()
             ? Pace.SHORT_WAIT_MS : Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
         poll(wish, body, Math.min(leftMs, longestMs), scope, result);

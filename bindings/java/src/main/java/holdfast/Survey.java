@@ -13,8 +13,10 @@ import java.util.concurrent.CompletableFuture;
 final class Survey {
   // Upper bounds on how long an unresponsive address delays the client's first lock.
   private static final long WITHIN_MS = 3000;
-  private static final long WITH_MEMBERS_MS = 1000; // if the cell has a member for each address
-  private static final long AFTER_A_MAJORITY_MS = 250; // once most addresses report this cell
+  // Applies once a node reports at least as many members as the client has addresses.
+  private static final long WITH_MEMBERS_MS = 1000;
+  // Applies once a majority of the addresses have reported the expected cell.
+  private static final long AFTER_A_MAJORITY_MS = 250;
   private static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
 
   private final String id;

@@ -26,12 +26,12 @@ final class Threads {
     }
   }
 
-  /** Tests whether the process can start another thread. */
   static boolean canStart() {
     try {
       Thread probe = daemons("holdfast-probe").newThread(() -> { });
       probe.start();
-      probe.join(); // the probe itself may be using the last available thread
+      // Wait for the probe to exit, because it may occupy the last thread that the limit allows.
+      probe.join();
     } catch (OutOfMemoryError noThread) {
       return false;
     } catch (InterruptedException interrupted) {
@@ -62,7 +62,8 @@ final class Threads {
   static ThreadFactory daemons(String name) {
     return task -> {
       var thread = new Thread(null, task, name, 0, false);
-      // Newer JDKs otherwise drop the class loader together with those values.
+      // On newer JDKs, a thread that inherits no thread-local values doesn't inherit the context
+      // class loader either.
       thread.setContextClassLoader(Thread.currentThread().getContextClassLoader());
       thread.setDaemon(true);
       return thread;

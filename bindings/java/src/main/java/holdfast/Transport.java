@@ -26,8 +26,8 @@ import javax.net.ssl.SSLParameters;
  * <p>The future of sendAsync() completes in that pool, whatever executor the client has. So the
  * response comes from the body handler, and a failure from a thread that calls send(). Long polls
  * and large bursts can't have a thread each, nor can requests at the thread limit, so their
- * failures do go through the common pool. If that delays one, the attempt just becomes overdue,
- * which the caller handles anyway.
+ * failures do go through the common pool. If a busy pool delays such a failure, the attempt just
+ * becomes overdue, and is retried anyway.
  */
 final class Transport {
   private static final int MAX_THREADS = 16;
@@ -78,7 +78,10 @@ final class Transport {
     selector = http instanceof AutoCloseable ? null : selectorOf(http);
   }
 
-  /** True for the errors of a failed socket or selector open. Their messages are localized. */
+  /**
+   * True for the error types that the JDK throws when it can't open a socket or a selector. Their
+   * messages are localized, so they can't be tested for "Too many open files".
+   */
   static boolean lacksDescriptors(Throwable error) {
     return error != null && (error instanceof InternalError || error instanceof UncheckedIOException
         || lacksDescriptors(error.getCause()));

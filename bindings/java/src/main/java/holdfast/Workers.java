@@ -30,7 +30,8 @@ final class Workers implements Executor {
       } finally {
         long nowMs = Clock.awakeMs();
         if (nowMs > pendingSinceMs.remove(key) + SLOW_MS) {
-          behindUntilMs = nowMs + 2 * SLOW_MS; // long enough for the next task to prove slow too
+          // Stay behind for long enough to find out whether the next task is slow too.
+          behindUntilMs = nowMs + 2 * SLOW_MS;
         }
       }
     });
