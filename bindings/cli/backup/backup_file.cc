@@ -93,7 +93,8 @@ BackupFile::~BackupFile() {
 void BackupFile::require_room(uint64_t size) const {
   const store::Room room = store::FileSystem::real().room(draft_);
   const uint64_t replaced = bytes_freed_with(path_);
-  // The old backup is deleted last. Until then the disk may be low, but must not be nearly full.
+  // The backup being replaced is deleted only after the new one is complete. While both exist, the
+  // disk may be low on space, but must not be nearly full.
   const uint64_t needed = size + std::max(store::low_mark(room.size, size, true),
                                           replaced + 2 * store::reserve_bytes(room.size));
   const uint64_t there = room.free + bytes_freed_with(draft_) + replaced;

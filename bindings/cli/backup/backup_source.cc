@@ -47,7 +47,8 @@ void copy_database(const std::string& dir, const std::string& name, Scratch& scr
 
 std::unique_ptr<store::LogDb> open_log_copy(const std::string& dir, Scratch& scratch) {
   copy_database(dir, "log.db", scratch);
-  // LogDb opens only if its state file exists, and only it knows the name. So create placeholders.
+  // LogDb refuses to open unless its state file exists, but that file's name is stored in log.db.
+  // So create an empty placeholder for every state file of the original directory.
   for (const std::string& name : records_in(dir)) {
     store::FileSystem::real().create(scratch.dir() + "/" + name);
   }
@@ -87,7 +88,6 @@ void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, Back
   }
 }
 
-// Replaces the temporary copy's path with the original's.
 std::string with_original_path(std::string text, const std::string& copy,
                                const std::string& original) {
   for (size_t at = 0; (at = text.find(copy, at)) != text.npos; at += original.size()) {
@@ -109,8 +109,9 @@ std::string read_directory(const std::string& dir, const std::string& record, Sc
     if (!record.empty() && record != log->state_file()) {
       std::string other = "the node's record is " + log->state_file() +
                           " (its current state database), not this file";
-      // A file with one of these names, or with a mark file, is the node's own outdated state. Any
-      // other file is an operator's copy, which is used as it is.
+      // The user named a file that isn't the node's current state. If it has a name that nodes use,
+      // or a `-mark` file, it is an outdated state and is refused. Any other file is an operator's
+      // copy, and is used without the log.
       const bool is_superseded = record == "state.db" || record == "state-0.db" ||
                                  record == "state-1.db" ||
                                  files.exists(dir + "/" + record + "-mark");
@@ -192,7 +193,8 @@ std::string_view unpacker_of(const std::string& file) {
   return {};
 }
 
-// The store would call a compressed file corrupt, and the operator might discard a good backup.
+// Reports a compressed backup as such. The store would report it as corrupt, and the operator might
+// then discard a good backup.
 void refuse_compressed(const std::string& file, const std::string& given) {
   const std::string_view unpacker = unpacker_of(file);
   if (unpacker.empty()) return;

@@ -47,7 +47,8 @@ void restore_into(const std::string& backup, const std::string& dir, base::NodeI
     files.rename(made + "/" + name, dir + "/" + name);
     store::give_to_directory_owner(dir + "/" + name);
   };
-  // Move log.db last: a node won't start in a directory that has a state file but no log.
+  // Move log.db last. If the restore is interrupted, the directory then has a state file but no
+  // log, and a node refuses to start in it.
   for (const std::string& name : files.list(made)) {
     if (name != "log.db" && name != "lock") move(name);
   }
