@@ -55,7 +55,8 @@ kj::Promise<void> answer_error(rpc::BufferedStream& browser, std::string_view st
   return kj::READY_NOW;
 }
 
-// No name or message can match this pattern, because quotes inside a JSON string are escaped.
+// Searches the status JSON without parsing it. Text inside a JSON string can't match by accident,
+// because its quotes are escaped.
 bool knows_no_leader(std::string_view status) {
   return status.find(R"("leader":0,)") != std::string_view::npos;
 }
@@ -134,8 +135,9 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
             });
   }
 
-  // Prefers a node that knows a leader, because one that doesn't may be cut off from the majority.
-  // The page reads the status on each refresh, so its other requests go to the node selected here.
+  // Forwards a status response, preferably from a node that knows a leader, because a node that
+  // doesn't may be cut off from the majority. The page's other requests then go to the same node,
+  // until its next refresh reads the status again.
   kj::Promise<void> pass_status(rpc::BufferedStream& browser, const std::string& request,
                                 Stream node) {
     return port_.timer()
