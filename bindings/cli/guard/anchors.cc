@@ -23,7 +23,8 @@ void Anchors::add(pid_t group) {
     // lockctl wouldn't notice the guard's death.
     close_range(0, UINT_MAX, 0);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    // Join the group last, because the anchor may be stopped along with it.
+    // Join the group only after the setup above, because a SIGSTOP to the group stops the anchor
+    // too.
     const bool has_joined = setpgid(0, group) == 0;
     while (has_joined && getppid() == guard) pause();
     _exit(0);

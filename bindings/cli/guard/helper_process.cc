@@ -22,7 +22,8 @@ constexpr int kReapPatienceMs = 2000;
 void close_all_but(int kept) {
   const auto number = static_cast<unsigned>(kept);
   if (close_range(0, number - 1, 0) == 0 && close_range(number + 1, UINT_MAX, 0) == 0) return;
-  // Fallback for an old kernel or a container that forbids the call. lockctl's descriptors are low.
+  // close_range() is missing in old kernels, and forbidden in some containers. lockctl's own
+  // descriptors all have low numbers, so closing the first 1024 is enough.
   for (int fd = 0; fd < 1024; ++fd) {
     if (fd != kept) close(fd);
   }
@@ -77,7 +78,7 @@ void HelperProcess::end() const {
   // If the child was already reaped, its pid may have been reused.
   if (waitpid(pid_, nullptr, WNOHANG) != 0) return;
   kill(pid_, SIGKILL);
-  // The child's socket closes just before it can be reaped.
+  // Wait for the child's socket to close, which happens just before the child can be reaped.
   pollfd closed{socket_.get(), 0, 0};
   poll(&closed, 1, kReapPatienceMs);
   for (int ms = 0; ms < kReapPatienceMs && waitpid(pid_, nullptr, WNOHANG) == 0; ++ms) {
@@ -86,7 +87,7 @@ void HelperProcess::end() const {
 }
 
 void HelperProcess::wake() const {
-  // If the socket is full, it is readable already.
+  // A failed send is harmless: if the socket's buffer is full, the child's end is already readable.
   send_byte(socket_.get());
 }
 

@@ -131,7 +131,8 @@ void ProcessTree::add_relatives() {
   }
 }
 
-// The flags persist after a nested run is killed, because its guard then terminates its command.
+// Marks the nested runs, their guards and their descendants. The marks stay even if a nested run is
+// killed, because its guard then terminates its command, which must not be continued from here.
 void ProcessTree::find_nested_runs() {
   for (bool grew = true; std::exchange(grew, false);) {
     for (Process& process : processes_) {
@@ -187,7 +188,8 @@ void ProcessTree::forget_steps() {
 ProcessTree::Census ProcessTree::count(Reach reach) {
   if (reach == Reach::none) return {};
   const Census census = count_once(reach);
-  // Verify an empty result: a scan can miss both a member that forks and exits, and its child.
+  // Scan again if the tree seems empty. If a member forks and exits during a scan, that scan can
+  // miss both the member and its child.
   return census.running + census.untouchable > 0 ? census : count_once(reach);
 }
 
@@ -237,8 +239,8 @@ void ProcessTree::signal_outside_group(int number, Reach reach) {
 
 void ProcessTree::terminate(Reach reach) {
   if (reach == Reach::none) return;
-  // Scan before signalling: a dead parent no longer leads to its children, and the cleanup
-  // processes that a SIGTERM handler starts must not get the SIGTERM.
+  // Scan before signalling, for two reasons: once a parent has died, its children can't be traced
+  // to it, and the cleanup processes that a SIGTERM handler starts must not get the SIGTERM.
   if (reach != Reach::group) record_steps();
   find_nested_runs();
   group_.terminate();

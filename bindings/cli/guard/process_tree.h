@@ -13,8 +13,8 @@
 // run, so its descendants are stopped and killed with the other members, but never continued.
 //
 // A *step* is a member that was still a descendant of CMD, by its parent links, when lockctl began
-// to stop the job. CMD may have been waiting for it. Steps are recorded at that time, because one
-// under `sudo su app -c` later looks like a daemon: both are orphans in their own session.
+// to stop the job. CMD may have been waiting for it. Steps must be recorded at that time: once its
+// parents have died, a step under `sudo su app -c` is an orphan in its own session, like a daemon.
 //
 // Without a usable /proc, the tree is CMD's process group. Only the constructor, mark(), running()
 // and resume() allocate. The rest is async-signal-safe, because the guard process uses it too.
@@ -41,7 +41,8 @@ class ProcessTree {
   // Construct it before forking, because it checks whether this process already has children.
   ProcessTree();
 
-  // The variable to add to CMD's environment. Its name is unique, so nested runs keep all marks.
+  // The variable to add to CMD's environment. Its name is unique to this run, so that a nested run
+  // doesn't overwrite it.
   std::pair<std::string, std::string> mark() const;
 
   // `leader` is CMD, not yet reaped; `started` is its ProcessInfo::started, or 0 if unknown.
@@ -69,7 +70,6 @@ class ProcessTree {
     bool is_empty() const { return running + untouchable == 0 && !has_invisible; }
   };
   Census count(Reach reach);
-  // The members that are running now.
   std::vector<ProcessInfo> running(Reach reach = Reach::all);
 
   // Sends SIGTERM, followed by SIGCONT so that stopped members can handle it.
@@ -86,7 +86,8 @@ class ProcessTree {
   std::vector<ProcessInfo> resume();
   // Like kill(Reach::all), but ensures that no stopped member runs again before it dies.
   void kill_paused();
-  // After pause(): calls `visit` with the group of each member that is a child of `parent`.
+  // After pause(): calls `visit` with CMD's process group, and with the group of each member that
+  // is a child of `parent`.
   template <class Visit>
   void for_each_group_below(pid_t parent, Visit visit) const {
     visit(group_.id());

@@ -45,7 +45,8 @@ void ProcessTree::look_closely() {
   });
 }
 
-// Nested runs' guards are stopped too, or they would continue their commands to deliver SIGTERM.
+// The guards of nested runs are stopped too. Otherwise such a guard would send its command SIGTERM
+// and SIGCONT, and the command would run during the pause.
 bool ProcessTree::pause(int64_t deadline) {
   group_.signal(SIGSTOP);
   bool stops_all = true;
@@ -94,7 +95,8 @@ std::vector<ProcessInfo> ProcessTree::resume() {
     }
   }
   group_.signal(SIGCONT);
-  // A daemon may outlive the nested run that started it.
+  // Clear the marks, so that the next scan recomputes them. A daemon may outlive the nested run
+  // that started it, and must then be continued like any other member.
   for (Process& process : processes_) process.is_below_run = false;
   return resumed;
 }
