@@ -72,7 +72,6 @@ rpc::Address parse_founder(const std::string& typed) {
   return *address;
 }
 
-// Normalizes a host, so that different spellings of it compare equal.
 std::string canonical_host(std::string host) {
   for (char& c : host) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   const auto number = rpc::numeric({.host = host == "localhost" ? "127.0.0.1" : host});
