@@ -18,7 +18,6 @@ namespace {
 constexpr milliseconds kLongestInquiry{2000};
 constexpr size_t kMaxNamedBlockers = 3;
 
-// The pending result of an asynchronous read.
 template <class Result>
 class Inquiry {
  public:
@@ -46,7 +45,8 @@ bool has_room_for(const LockInfo& semaphore, uint64_t permits) {
   return semaphore.holders.empty() || (!is_cut && taken + permits <= semaphore.capacity);
 }
 
-// `why` lists the blockers of an exclusive request. This request may be compatible with some.
+// Whether `blocker` blocks this request. The cell lists everything that would block an exclusive
+// request, but a request in another mode, or for a semaphore, may be compatible with some of that.
 bool blocks_request(const Blocker& blocker, const AcquireOptions& options, bool has_room) {
   if (blocker.kind != "holder" && blocker.kind != "waiter") return true;
   if (options.capacity != 0) return blocker.kind == "waiter" || !has_room;
@@ -63,12 +63,14 @@ std::string line_about(Blocker blocker) {
   return lines_of(alone).front();
 }
 
-// The lines of `why` about this request's blockers. nullopt: a truncated response showed none.
+// The lines of `why` about this request's blockers. Returns nullopt if they are unknown, because
+// the response has none of them but was truncated.
 std::optional<std::vector<std::string>> blocker_lines(const Why& why, const AcquireOptions& options,
                                                       bool has_room) {
   std::vector<std::string> found;
   for (const Blocker& blocker : why.blockers) {
-    // A waiter may have queued after this request, so name one only if nothing else blocks it.
+    // A listed waiter may be behind this request in the queue, so name a waiter only if no other
+    // blocker was found.
     if (blocker.kind == "waiter" && !found.empty()) break;
     if (!blocks_request(blocker, options, has_room)) continue;
     found.push_back(line_about(blocker));
@@ -109,7 +111,7 @@ std::string not_acquired_text(Cell& cell, const AcquireOptions& options, millise
     return fmt::format("not acquired: {}{}", fmt::join(wanted, ", "),
                        is_all_known ? ": nothing is in the way any more" : "");
   }
-  // The first blocker of each lock comes before the second of any.
+  // List each lock's first blocker before all further ones, which may be cut off below.
   blockers.insert(blockers.end(), further_blockers.begin(), further_blockers.end());
   if (blockers.size() > kMaxNamedBlockers) {
     blockers.resize(kMaxNamedBlockers);
