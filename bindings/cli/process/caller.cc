@@ -37,16 +37,17 @@ Caller Caller::of_this_process() {
   // A parent pid of 0 means that the parent is outside this container.
   if (parent == 0 || getsid(0) == getpid()) return caller;
   if (getsid(parent) != getsid(0)) {
-    // The parent has already exited, and init has adopted lockctl. The parent was the script, or
-    // the subshell of `(lockctl ... &)`. If a shell leads our process group, it may be the script.
+    // The original parent has already exited, and init has adopted lockctl. That parent was either
+    // the script, or the subshell of `(lockctl ... &)`, whose script may still be running. So if a
+    // shell leads our process group (or our session, if we lead the group), treat it as the script.
     const pid_t leader = getpgrp() == getpid() ? getsid(0) : getpgrp();
     caller.ended_ = !is_shell(leader);
     caller.add(leader);
     return caller;
   }
   caller.add(parent);
-  // Track a subshell's parents too, as it may exit long before its script:
-  // `renewer=$(start_renewing)`.
+  // If the parent is a subshell, track its ancestors too, because a subshell may exit long before
+  // its script, as in `renewer=$(start_renewing)`.
   while (caller.processes_.back().forked) {
     const ProcessInfo subshell = caller.processes_.back();
     if (subshell.parent == 0 || getpgid(subshell.parent) != subshell.group) break;

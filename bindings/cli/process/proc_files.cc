@@ -84,8 +84,8 @@ std::optional<ProcessInfo> read_process(pid_t pid) {
   return info;
 }
 
-// A pidfd still refers to the checked process if its pid is reused before the signal is sent.
-// kill() is the fallback for old kernels, and for containers that forbid pidfds.
+// Signals through a pidfd, which can't hit another process even if the pid is reused just after the
+// check. kill() is the fallback for old kernels, and for containers that forbid pidfds.
 bool send_signal(const ProcessInfo& process, int number) {
   const UniqueFd handle(open_pidfd(process.pid));
   const auto now = read_process(process.pid);

@@ -32,7 +32,8 @@ struct ProcessInfo {
   }
   bool is_older_than(const ProcessInfo& other) const {
     if (started != other.started) return started < other.started;
-    // Pids allocated in one tick are close together, unless they wrapped around (at 32768 or more).
+    // Within one clock tick, the lower pid is older. But pids that are far apart have wrapped
+    // around (at 32768 or more), and then the higher one is older.
     constexpr pid_t kFarApart = 16'384;
     return std::abs(pid - other.pid) > kFarApart ? pid > other.pid : pid < other.pid;
   }

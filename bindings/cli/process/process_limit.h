@@ -9,8 +9,9 @@
 
 namespace holdfast::cli {
 
-// `what` is "a process" or "a thread". `error` is the errno; strerror(EAGAIN) names no limit. Don't
-// reword the message: `run` stores it in the history if it can't restart its guard.
+// `what` is "a process" or "a thread", and `error` is the errno. EAGAIN gets its own text, because
+// strerror() doesn't mention the process limit. Don't reword the message: `run` stores it in the
+// history if it can't restart its guard.
 inline Failure cannot_start(const std::string& what, int error) {
   const std::string why =
       error == EAGAIN
