@@ -21,7 +21,8 @@ void witness(int socket) {
   pollfd events[] = {{socket, POLLIN, 0}, {signals, POLLIN, 0}};
   while (events[0].revents == 0) {
     poll(events, 2, -1);
-    // Count any sender except lockctl, because a nested run forwards Ctrl-C with kill().
+    // Count a SIGINT from any sender except our lockctl, and not only from the terminal, because a
+    // nested `lockctl run` forwards Ctrl-C with kill().
     signalfd_siginfo info{};
     while (read(signals, &info, sizeof info) > 0) {
       seen = seen || static_cast<pid_t>(info.ssi_pid) != getppid();

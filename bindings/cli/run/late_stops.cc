@@ -49,7 +49,8 @@ void LateStops::watch(const std::vector<ProcessInfo>& resumed, int64_t now) {
 }
 
 void LateStops::undo(int64_t now) {
-  // Forget a parent whose child is gone: a wrapper has only one, and can't reap it while stopped.
+  // Stop watching a parent whose child is gone. A wrapper has only one child, and must have been
+  // running to reap it, so it needs no SIGCONT.
   std::erase_if(wrappers_, [](const Wrapper& each) { return !is_stopped(each.child).has_value(); });
   for (Wrapper& wrapper : wrappers_) {
     if (!wrapper.has_read_sigchld && !has_unread_sigchld(wrapper.process.pid)) {

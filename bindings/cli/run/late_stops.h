@@ -24,7 +24,8 @@ class LateStops {
   struct Wrapper {
     ProcessInfo process;
     ProcessInfo child;
-    // script reads SIGCHLD late if it is blocked on output. su never does: it calls waitpid().
+    // Whether the wrapper has consumed its pending SIGCHLD. script(1) does so late if it is blocked
+    // on output. su(1) never does, because it uses waitpid() instead.
     bool has_read_sigchld = false;
   };
 

@@ -1,8 +1,8 @@
 // Decides what to do with a process that outlives CMD: wait for it, terminate it, or leave it.
 //
-// A slow reader of the job's output is indistinguishable from a server, so CMD's exit status
-// decides. After a success, terminating a reader could lose data. After a failure, waiting for a
-// server would block the next holder forever.
+// A process that is still reading the job's output can't be told from a server that never exits, so
+// CMD's exit status decides. After a success the wait is unlimited, because terminating a reader
+// could lose data. After a failure it is limited, or a server would block the next holder forever.
 #pragma once
 
 #include <algorithm>
@@ -48,8 +48,9 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
     const bool is_bounded = job != JobEnd::success && policy.option == unset;
     const auto bound = is_bounded && policy.is_service ? policy.grace : kLeftoverPatience;
     if (process.is_reader) {
-      // gzip and mail write only at the end of their input. So the writers are terminated first,
-      // which takes up to one grace period, and the reader then gets another.
+      // gzip and mail write their output only once their input ends. So when the wait times out,
+      // the pipe's writers are terminated first, which takes up to one grace period. The reader
+      // then gets a second grace period to finish.
       const bool is_flushing =
           process.input_ended_for < policy.grace && waited < bound + 2 * policy.grace;
       return !is_bounded || waited < bound || is_flushing ? Fate::await : Fate::end;
@@ -58,7 +59,8 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
       return waited < std::min(bound, kLeftoverPatience) ? Fate::await : Fate::end;
     }
   }
-  // After a SIGHUP, a trap may exit with any status and leave `timeout 1h step &` running.
+  // After a SIGHUP, terminate even processes outside CMD's group: a script's trap may exit with any
+  // status, and leave its work running in another group, as `timeout 1h step &` does.
   if (job == JobEnd::hangup || (process.is_hung_up && policy.option == unset)) return Fate::end;
   return process.is_in_group && policy.option != none ? Fate::end : Fate::leave;
 }

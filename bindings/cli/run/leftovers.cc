@@ -83,7 +83,8 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   // Without /proc, only the group is known.
   if (!proc_is_usable()) return policy_.option == EndLeftovers::wait && tree_.group().alive();
   Verdict verdict = judge();
-  // Scan twice, because a scan can miss both a process that forks and exits, and its child.
+  // Scan again if there seems to be nothing to wait for. If a process forks and exits during a
+  // scan, that scan can miss both the process and its child.
   if (verdict.awaited.empty()) verdict = judge();
   awaited_ = verdict.awaited;
   std::erase_if(fed_at_,
@@ -100,7 +101,8 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   }
   if (verdict.awaited.empty()) return kill_at_.has_value();
   report_wait(verdict.awaited);
-  // Terminate the other processes now, because they may be keeping the readers' pipes open.
+  // Terminate the leftovers that aren't awaited right away. They may have the readers' pipes open
+  // for writing, and the readers would then never see EOF.
   if (!std::exchange(has_waited_, true)) terminate(verdict.to_end);
   return true;
 }

@@ -20,26 +20,31 @@ class Leftovers {
   Leftovers(const Context& context, ProcessTree& tree, LeftoverPolicy policy)
       : context_(context), tree_(tree), policy_(policy) {}
 
-  // Call it as soon as CMD exits, before a reader closes its input. Returns whether to wait.
+  // Call it as soon as CMD exits, because a reader that has closed its input can't be recognized
+  // any more. Returns whether there are leftovers to wait for.
   bool begin(JobEnd job);
   void cut_short() { job_ = JobEnd::cut_short; }
   bool is_cut_short() const { return job_ == JobEnd::cut_short; }
-  // Call it if CMD died of a signal that wasn't meant for the whole job. Its readers are then
-  // reported when they are terminated.
+  // Call it if CMD died of a signal that wasn't meant for the whole job. The processes that were
+  // reading CMD's output are then named in the report when they are terminated.
   void note_crash();
   void note_hangup() { had_hangup_ = true; }
   // Returns true while the lock must be kept for leftovers. `waited` is as for fate_of().
   bool are_awaited(std::chrono::nanoseconds waited);
   // Call it after the wait. Records the remaining processes, and returns which ones to terminate.
   Reach take_stock();
-  // Reports the processes that survived SIGKILL: once while the lock is kept for them, and once if
-  // it can't be. After CMD has exited, it also offers once to abandon the daemons among them.
+  // Reports the processes that survived SIGKILL: once while lockctl keeps the lock for them, and
+  // again if it can no longer keep the lock. After CMD has exited, it also tells the user, once,
+  // how to release the lock despite the daemons among them.
   void report_survivors(const std::vector<ProcessInfo>& survivors, bool keeps_lock,
                         bool has_command = false);
-  // SIGTERM accepts the offer to abandon daemons. Ctrl-C doesn't, as people press it repeatedly.
+  // A SIGTERM after report_survivors() has suggested it makes lockctl stop waiting for daemons that
+  // it can't kill. Ctrl-C doesn't, because people press it repeatedly without reading.
   void note_sigterm() { was_told_to_give_up_ = has_offered_to_give_up_; }
-  // Whether the lock is no longer kept for this process, which belongs to another user. It must be
-  // outside CMD's session. SIGTERM abandons it, as does --end-leftovers none unless it is a step.
+  // Whether lockctl may release the lock although this process, which belongs to another user,
+  // still runs. The process must be outside CMD's session. In addition, either the user has sent
+  // the SIGTERM of note_sigterm(), or --end-leftovers is none and the process isn't a step
+  // (process_tree.h).
   bool abandons(const ProcessInfo& survivor) const;
 
   // Reports the processes that were terminated, and those that keep running without the lock.

@@ -53,7 +53,8 @@ bool contains(const std::vector<ProcessInfo>& processes, const ProcessInfo& proc
 std::vector<ProcessInfo> find_opaque(const std::vector<ProcessInfo>& members) {
   std::vector<ProcessInfo> opaque;
   for (const ProcessInfo& process : members) {
-    // Test `exe`, which needs the same permission as the descriptors' links but can't be closed.
+    // Test access to /proc/PID/exe. It needs the same permission as the links in /proc/PID/fd, and
+    // unlike those, it can't disappear because the process closes a descriptor.
     std::error_code error;
     const bool is_denied =
         std::filesystem::read_symlink(descriptors_of(process.pid) / "../exe", error).empty() &&
@@ -100,7 +101,8 @@ std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& membe
       others.push_back(process);
     }
   }
-  // A daemon keeps running with its inherited pipes open, so their readers would never see EOF.
+  // A process outside CMD's group is left running, with its inherited pipes open. The readers of
+  // those pipes would never see EOF, so don't wait for them.
   for (const ProcessInfo& other : others) {
     if (!group || other.group == *group) continue;
     const std::set<PipeId> kept = pipes_of(other.pid, S_IWUSR);

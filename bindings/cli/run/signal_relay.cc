@@ -5,7 +5,8 @@
 namespace holdfast::cli {
 namespace {
 
-// A sender that signals all processes reaches the guard within this time of reaching lockctl.
+// When a sender such as systemd signals every process of the job, the guard is assumed to get the
+// signal at most this long after lockctl.
 constexpr int64_t kStopSpreadNs = 200'000'000;
 // On a busy machine, lockctl may read its signal this much later than the guard does.
 constexpr int64_t kLookBackNs = 2'000'000'000;

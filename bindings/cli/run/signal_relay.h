@@ -4,8 +4,9 @@
 // workers don't expect it. A *stop* (TERM, INT, QUIT) goes where --signal-to says. Signals from the
 // terminal go to the whole group.
 //
-// systemd sends a stop to every process of a service, including CMD, and many programs treat a
-// second one as "abort". So a stop is delayed briefly, and dropped if the guard received it too.
+// systemd sends a stop signal to every process of a service, including CMD, and many programs treat
+// a second one as "abort". So lockctl delays a stop signal briefly. If the guard has received it
+// too, CMD presumably has as well, and it isn't forwarded.
 #pragma once
 
 #include <cstdint>

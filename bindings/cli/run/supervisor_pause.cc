@@ -53,7 +53,8 @@ void Supervisor::undo_late_stops() {
   if (!guard_.is_paused() && now < times_.term_at) late_stops_.undo(now);
 }
 
-// Returns false if a process can't be stopped. Then only SIGTERM helps, because sudo forwards it.
+// Returns false if a process can't be stopped, because it belongs to another user. The job must
+// then be terminated instead: sudo forwards SIGTERM to its command, but can't forward SIGSTOP.
 bool Supervisor::pause() {
   guard_.set_paused(true);
   if (tree_.pause(times_.kill_at)) return true;
@@ -62,8 +63,8 @@ bool Supervisor::pause() {
   return false;
 }
 
-// Returns true if the signal was handled. A request to terminate kills the paused command, because
-// the command would have to run to handle it.
+// Returns true if the signal was handled. A terminating signal makes lockctl kill the paused
+// command. It isn't forwarded, because the command would have to run without its lock to handle it.
 bool Supervisor::on_signal_in_pause(int number) {
   if (number == SIGTSTP) {
     signals_.stop_self(true);
