@@ -16,8 +16,9 @@ namespace {
 
 constexpr std::chrono::milliseconds kStuckAfter{100};
 
-// Enlarges the pipe, because a caller that reads it only after lockctl exits would deadlock. Each
-// blocked writer needs its own page, and the client library's log may be blocked too.
+// Enlarges the stderr pipe so that the remaining lines fit. Otherwise lockctl would deadlock with a
+// caller that reads the pipe only after lockctl has exited. Each blocked writer needs a free page,
+// and the client library's log thread may be a second such writer.
 void widen_stderr_pipe() {
   constexpr int kLeastPipeBytes = 64 * 1024;
   const int size = fcntl(STDERR_FILENO, F_GETPIPE_SZ);
