@@ -49,7 +49,8 @@ void tell_lines(const Context& context, const std::vector<std::string>& lines) {
   }
 }
 
-// A8: lists the waits and holds that a change would forbid. nullopt `right`: the rule is removed.
+// A8: warns about the waits and holds that setting this rule to `right` would forbid. If `right` is
+// nullopt, the rule is being removed.
 void warn_of_losses(const Context& context, Cell& cell, const base::RuleKey& key,
                     std::optional<base::Right> right) {
   const Rules rules = cell.rules();
@@ -168,7 +169,8 @@ base::Principal principal_to_test(const TestOptions& options) {
   principal.name = is_name ? who : ":";
   principal.local_admin = who == "unix:root";
   if (who.starts_with('@')) principal.groups.push_back(who);
-  // All other names and groups come only from certificates, so @tls:any applies to them.
+  // Any name or group except * and the unix ones can come only from a certificate. Give the
+  // principal a certificate, so that the rules for @tls:any apply to it.
   if (who != base::kAnybody && !who.starts_with("unix:") && !who.starts_with("@unix:")) {
     principal.certificate = who.starts_with("cert:") ? who : "cert:";
   }
@@ -183,7 +185,8 @@ int test_right(Context& context, const TestOptions& options) {
   Cell cell = context.connect();
   const Rules rules = cell.rules();
   const locks::RuleTable table = table_of(rules);
-  // Testing another principal needs `admin`, because other callers may not see all relevant rules.
+  // Testing another principal needs `admin` for the name. Without it the cell may hide some of the
+  // relevant rules from this caller, and the result could be wrong.
   const Identity me = cell.whoami();
   const base::Principal caller{me.name, me.groups, me.certificate, me.local_admin};
   const auto is_own = [&me](const std::string& group) {

@@ -93,7 +93,8 @@ void write_cell_folders(const InitOptions& options, const Founders& founders) {
   const rpc::Issued ca = rpc::issue({.name = new_ca_name(), .days = kCaDays}, nullptr);
   folders.add(options.folder("ca"), 0700);
   rpc::save(ca, options.folder("ca") + "/ca");
-  // Only the key is private, because copying the directory may give its mode to /etc/holdfast.
+  // The directory is world-readable, and only the key file is private, because copying the
+  // directory to /etc/holdfast may copy its mode too.
   const auto add_folder = [&](const std::string& name, const rpc::Subject& subject) {
     std::filesystem::path folder = options.folder(name);
     folders.add(folder, 0755);
@@ -163,7 +164,8 @@ std::vector<std::string> securing_commands(const InitOptions& options, const Fou
                   shell_word(endpoints), file("ca.crt"), file(stem + ".crt"), file(stem + ".key")),
       fmt::format("lockctl --timeout 1m acl set {} '' admin", shell_word(options.admin)),
       "lockctl acl enable"};
-  // A single node keeps the cell that its package started, where its address is still 127.0.0.1.
+  // A single node keeps the cell that was bootstrapped when its package was installed. That cell's
+  // membership still has the address 127.0.0.1, so update it.
   if (founders.size() == 1 && !is_on_loopback(founders.front())) {
     commands.push_back("lockctl member update " + shell_word("1=" + endpoints));
   }

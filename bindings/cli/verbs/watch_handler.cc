@@ -30,15 +30,15 @@ constexpr int64_t kHandlerGraceMs = 2000;
 constexpr int kHandlerLookEveryMs = 10;
 constexpr int kOrphanLookEveryMs = 500;
 
-// Returns when `is_done()` is true, or after the grace period.
 template <class Condition>
 void wait_for_grace(const Condition& is_done) {
   const base::Instant end = rpc::boottime_now() + base::Duration::from_ms(kHandlerGraceMs);
   while (!is_done() && rpc::boottime_now() < end) poll(nullptr, 0, kHandlerLookEveryMs);
 }
 
-// Makes lockctl adopt orphaned descendants while this object exists. Ctrl-C may kill a handler
-// before lockctl has scanned /proc, and a child that has cleared its environment would be lost.
+// Makes lockctl adopt its orphaned descendants while this object exists. Ctrl-C may kill a handler
+// before lockctl has scanned /proc. Without adoption, lockctl then couldn't find a child of the
+// handler that has cleared its environment.
 class Subreaper {
  public:
   Subreaper() {
@@ -108,7 +108,9 @@ class Handler {
   void end_tree() {
     const auto is_gone = [this] { return tree_.count(Reach::all).running == 0; };
     tree_.terminate(Reach::all);
-    // has_exited() also reaps orphans. To a handler that waits for one, a zombie looks alive.
+    // Call has_exited() even while other members are running, because it also reaps adopted
+    // orphans. A handler may be waiting for an orphan to disappear, and a zombie still looks alive
+    // to it.
     wait_for_grace([&] { return has_exited() && is_gone(); });
     wait_for_grace([&] {
       tree_.kill(Reach::all);
@@ -167,8 +169,8 @@ void feed_handler(UniqueFd& pipe, std::string_view& input) {
   if (input.empty() || is_unread) pipe.reset();
 }
 
-// Unblocks SIGTTOU. If a handler changes terminal settings from the background, lockctl must stop
-// too, or the shell wouldn't notice.
+// Unblocks SIGTTOU. If a handler changes terminal settings from the background, the kernel stops it
+// with that signal. lockctl must stop too, or the shell wouldn't report the job as stopped.
 void stop_at_terminal_output() {
   sigset_t output;
   sigemptyset(&output);
