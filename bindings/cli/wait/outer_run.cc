@@ -28,7 +28,8 @@ void find_outer_run(Cell& cell, const Callback<std::string>& done) {
   // Another cell may have a lease with the same id, so also check the holder's pid.
   cell.describe_async(lock, [lease = std::string(named), done](const std::optional<LockInfo>& info,
                                                                const Error* error) {
-    // An inner job may have a different identity, which isn't allowed to read the outer lock.
+    // Treat a permission error as "no outer run": the inner job may run under another identity,
+    // which isn't allowed to read the outer run's lock.
     if (!info && error->code() != Code::invalid_argument &&
         error->code() != Code::permission_denied) {
       return done(std::nullopt, error);

@@ -1,5 +1,6 @@
-// Finds the enclosing `lockctl run`, whose command started this lockctl. That run can't finish
-// before this one does, so the cell must know about it to detect their deadlocks.
+// Finds the enclosing `lockctl run`, whose command started this lockctl. The outer run can't finish
+// before this lockctl does. The cell must be told of that dependency to detect deadlocks through
+// it.
 #pragma once
 
 #include <string>

@@ -1,8 +1,9 @@
 // A child process that does a subcommand's work in lockctl's place, and survives a `kill -9` of
 // lockctl for long enough to clean up.
 //
-// `acquire --lease` needs one: its queued request belongs to a lease that other processes renew,
-// and only the client that made the request can cancel it.
+// `acquire --lease` needs this. Its queued request belongs to a lease that other processes renew,
+// so the request would stay queued after lockctl's death. Only the client that made it can cancel
+// it.
 #pragma once
 
 #include <sys/types.h>

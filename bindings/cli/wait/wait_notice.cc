@@ -47,7 +47,7 @@ WaitNotice::~WaitNotice() {
 
 void WaitNotice::run(bool is_read) {
   const milliseconds timeout = context_.globals.timeout;
-  // Under cron any output causes a mail, so stay silent for at least --timeout.
+  // Without a terminal or -v, stay silent for at least --timeout: cron mails any output.
   milliseconds silence = is_read ? kSilence : std::max(kSilence, timeout);
   std::unique_lock lock(mutex_);
   for (milliseconds waited{0}; !changed_.wait_for(lock, silence, [this] { return over_; });) {

@@ -1,8 +1,9 @@
 // Explains a wait for a lock after one second: who is blocking it, why, and how long it may take.
 // The notice is printed once, and only on a terminal or with -v.
 //
-// A wait without a limit is always reported if it exceeds an explicit --timeout, which flock users
-// may mistake for -w. So is one for a cell that commits nothing, or jobs would pile up unnoticed.
+// Two kinds of unlimited wait are reported even without a terminal or -v. The first exceeds an
+// explicit --timeout, which flock users may mistake for -w. In the second, the cell doesn't even
+// open the lease, so that jobs would pile up unnoticed.
 #pragma once
 
 #include <chrono>
