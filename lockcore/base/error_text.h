@@ -16,8 +16,9 @@ inline std::string error_detail(const Error& error, std::string_view name) {
   return found == error.detail.end() ? std::string() : found->second;
 }
 
-// This text is part of the protocol: the state machine stores it, and error_text() recognizes it.
-// If it is the CA that has expired, a node sends the same code and details with a different text.
+// The error message for an expired client certificate. It must never change: the state machine
+// stores it, and error_text() matches it to tell it from the message for an expired CA, which has
+// the same code and details.
 inline std::string stored_expiry_refusal(const std::string& who) {
   return "the certificate of " + who +
          " has expired: it can still renew and release; make a new one with `lockctl cert client`";
