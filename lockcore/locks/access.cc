@@ -1,7 +1,8 @@
 // Checks whether a command's caller has permission to execute it.
 //
-// A6: apply() checks this after it has looked for a stored response. A check before the command is
-// logged might use outdated rules or reject a retry, and would then falsely claim "no effect".
+// A6: apply() checks permissions after it has looked for a stored response. If the leader checked
+// them before logging the command, it might use outdated rules, or reject the retry of a command
+// that has already been executed. Its error would then falsely claim "no effect".
 #include <algorithm>
 #include <type_traits>
 
@@ -49,7 +50,8 @@ struct AccessCheck {
                                                      : caller.refuse_lease(lease->row);
   }
 
-  // The lease's owner needs the permission too, because renewals depend on it (A8).
+  // The permissions of the lease's owner. A new hold or key needs them as well as the caller's,
+  // because a lease can't be renewed while it has anything that its owner may not use (A8).
   Rights rights_of_lease(base::LeaseId id) const {
     const Lease* lease = leases.find(id);
     return lease == nullptr || lease->row.ended != 0 ? Rights()
@@ -87,7 +89,7 @@ struct AccessCheck {
     return caller.refuse(Right::kRead, body.lock);
   }
 
-  // A9: both branches are checked, whichever is taken.
+  // A9: the caller needs permission for both branches of a transaction, whichever is taken.
   Refusal check(const Txn& body) const {
     for (const Compare& compare : body.compare) {
       if (auto refusal = caller.refuse(Right::kRead, compare.key)) return refusal;
@@ -140,7 +142,8 @@ Refusal LockTable::State::refuse_stranger(const Client& client, const base::Prin
   if (is_expired_stranger) return unknown_client(client.row.id);
   if (!meta.rules_enabled || HF_MUTANT(client_is_anybodys)) return std::nullopt;
   if (by.name == owner.name) {
-    // A banned certificate must not acknowledge the requests of its replacement with the same name.
+    // A banned certificate may have been replaced by a new one with the same name. Its holder must
+    // not be able to acknowledge the requests made with the new certificate.
     return by.certificate == owner.certificate ? std::nullopt : rights_of(by).refuse_banned();
   }
   // The caller may be the same program under a new identity, for example after switching from the
@@ -148,7 +151,8 @@ Refusal LockTable::State::refuse_stranger(const Client& client, const base::Prin
   return unknown_client(client.row.id);
 }
 
-// The leader calls this, so that it rejects an expired certificate even below feature level 5.
+// The leader's version of the check. It runs outside the state machine, and can therefore reject an
+// expired certificate even below feature level 5.
 Refusal LockTable::refuse_stranger(base::ClientId id, const base::Principal& by) const {
   const bool may_refuse = state_->meta.rules_enabled || by.expired;
   const Client* client = may_refuse ? state_->clients.find(id) : nullptr;
@@ -171,7 +175,8 @@ Refusal LockTable::State::refuse_caller(const Command& command) const {
   return std::visit(access, command.body);
 }
 
-// A11: this applies even if access control is disabled, and whatever permissions the caller has.
+// A11: refuses a caller with an expired certificate that uses another identity's lease, even if
+// access control is disabled, and whatever permissions the caller has.
 Refusal LockTable::State::refuse_expired_stranger(const Command& command) const {
   if (!command.by.expired) return std::nullopt;
   const auto lease_in = [](const auto& body) -> base::LeaseId {
@@ -204,7 +209,8 @@ Refusal LockTable::refuse_renewal(base::LeaseId id, const base::Principal& by) c
   if (auto refusal = first_of(caller.refuse_banned(), caller.refuse_lease(lease->row))) {
     return refusal;
   }
-  // Refuse even an empty lease: it could acquire nothing, and its program would never open another.
+  // Refuse a banned owner's lease even if it holds nothing. The lease can never acquire a lock, and
+  // its program would not open a new lease as long as renewals succeed.
   auto ban = state_->rights_of(lease->row.owner->proven).refuse_banned();
   if (ban && !HF_MUTANT(banned_lease_is_renewed)) return ban;
   return HF_MUTANT(forbidden_hold_is_renewed) ? std::nullopt : state_->refuse_more_time(*lease);

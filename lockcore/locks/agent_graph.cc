@@ -5,9 +5,10 @@
 namespace holdfast::locks {
 namespace {
 
-// Computes never_served(). All agents start as stuck. A cursor moves through a lock's claims, and
-// serves the waiters that it reaches. It stops at a stuck agent's claim that blocks them, and
-// resumes when that agent has been served.
+// Computes never_served() by simulating the grants. All agents start as stuck, and an agent is
+// freed once all its waits are served. A cursor walks through one lock's claims, and serves the
+// waiters that it reaches. It pauses at a stuck agent's claim that blocks those waiters, and
+// resumes when that agent is freed.
 class Unblocking {
  public:
   Unblocking(const std::vector<Agent>& agents, WaitIndex& index) {

@@ -16,7 +16,8 @@ enum class Sender : uint8_t {
 };
 
 enum class Effect : uint8_t {
-  // A release or the like. It has higher client limits, and is allowed with an expired certificate.
+  // A release or similar command. It may exceed the per-client limits, and is allowed even if the
+  // caller's certificate has expired.
   kGivesBack,
   kChanges,
   kAdds,  // the leader refuses it while the disks are nearly full

@@ -24,7 +24,6 @@ class LeaseMap {
     values_.reserve(count);
   }
 
-  // Null: no such lease.
   const Value* find(base::LeaseId id) const {
     const size_t at = place_of(id);
     return at < ids_.size() && ids_[at] == id && values_[at] ? &values_[at] : nullptr;

@@ -81,12 +81,14 @@ void LockTable::State::enforce_rules(const std::string& prefix, Applied& out) {
   end_forbidden_min_holds();
 }
 
-// A8: without this, a minimum hold would let a client that lost access keep a lock for a week.
+// A8: a lease loses its minimum hold time once it has a forbidden hold or key. Otherwise a client
+// that has lost access could keep a lock for up to a week.
 bool LockTable::State::has_lost_min_hold(const Lease& lease) const {
   return meta.has_level_5 && lease.forbidden_count != 0 && !HF_MUTANT(forbidden_hold_is_kept);
 }
 
-// The holds are released by the next slice of deferred work, as when a minimum hold expires.
+// Cancels the minimum hold time of the leases that have lost access. The next slice of deferred
+// work releases their holds, just as if that time had expired.
 void LockTable::State::end_forbidden_min_holds() {
   std::vector<Lease*> forbidden;
   for (const auto& [until_ms, id] : leases.kept()) {

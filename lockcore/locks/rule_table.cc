@@ -177,7 +177,8 @@ Verdict RuleTable::judge(const Principal& who, std::string_view name) const {
   Verdict longest;
   for (std::string_view prefix = name;; prefix = shorter_prefix(prefix)) {
     if (const RuleRow* rule = rule_at(prefix, who)) {
-      // A4: a longer prefix never reduces `admin`, or a delegate could lock out its superior.
+      // A4: a rule with a longer prefix never reduces `admin`. Otherwise the administrator of
+      // "a/b/" could lock the administrator of "a/" out of that subtree.
       const bool is_reduced = longest.rule != nullptr && HF_MUTANT(admin_is_reduced);
       if (rule->right == Right::kAdmin && !is_reduced) return {Right::kAdmin, rule};
       if (longest.rule == nullptr) longest = {rule->right, rule};
@@ -186,7 +187,8 @@ Verdict RuleTable::judge(const Principal& who, std::string_view name) const {
   }
 }
 
-// A9: all generated names share one verdict, except those that a rule names in full.
+// A9: the names that a sequential put can generate all have the same verdict, except those that are
+// themselves the prefix of a rule. So judge one ordinary name, and each of the exceptions.
 Verdict RuleTable::judge_sequence(const Principal& who, const std::string& key) const {
   const std::string never_given = key + std::string(base::kSequenceDigits, '0');
   Verdict worst = judge(who, never_given);

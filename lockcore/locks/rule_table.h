@@ -22,7 +22,6 @@ struct Verdict {
 
 // Formats a rule as the arguments of `lockctl acl set`, such as "@staff billing/ read".
 std::string rule_text(const base::RuleRow& rule);
-// Whether the rule is for this principal's name, one of its groups, its certificate, or everybody.
 bool applies_to(const base::RuleRow& rule, const base::Principal& who);
 // Whether a rule with this prefix covers the name. "a" covers "a" and "a/b", but not "ab".
 bool reaches(std::string_view prefix, std::string_view name);
@@ -44,7 +43,8 @@ class RuleTable {
   // The least permissive verdict among the names that a sequential put under `key` may generate.
   Verdict judge_sequence(const base::Principal& who, const std::string& key) const;
   const base::RuleRow* ban_of(const base::Principal& who) const;
-  // Only a ban of its own certificate excludes a node, because all nodes may share a name or group.
+  // Returns the ban that excludes a peer node, or null. Only a ban of the node's certificate
+  // counts, because a ban of a name or group could exclude all nodes at once.
   const base::RuleRow* ban_of_node(const base::Principal& who) const;
   // Returns the next name at which the verdict may change, or null if there is none.
   const std::string* next_boundary(std::string_view name) const;
