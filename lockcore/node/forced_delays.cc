@@ -1,7 +1,8 @@
 // L7: the lock-delay of a forced release counts from the moment when a leader has applied it.
 //
-// apply() counts the delay from the batch's timestamp. But until the batch is applied, renewals
-// still tell the holder that it has the lock. So that interval is excluded from cell time.
+// apply() counts the delay from the batch's timestamp. But until the leader has applied the batch,
+// renewals still tell the holder that it has the lock. So the leader doesn't let cell time advance
+// between the timestamp and that moment, and none of the delay is used up.
 #include <algorithm>
 #include <string_view>
 #include <variant>
@@ -35,8 +36,9 @@ void Node::State::follow_forces(const locks::Batch& batch, base::Revision before
   leader->since_cell_ms = meta.cell_time_ms;
 }
 
-// A state loaded from state.db doesn't show why a delay is running. Assume a forced release if a
-// live lease has a lock-delay, because only a live lease can have been renewed since the release.
+// state.db doesn't record whether a running lock-delay comes from a forced release. Assume that it
+// does if any live lease has a lock-delay configured. Otherwise the former holder's lease has
+// ended, so no renewal can have told it that it still has the lock.
 void Node::State::assume_force() {
   if (!table.next_delay_end()) return;
   bool has_delay = false;
@@ -48,9 +50,10 @@ void Node::State::assume_force() {
   if (has_delay) last_force = {table.meta().leader, table.meta().cell_time_ms};
 }
 
-// Whether the holder may not yet know of the last forced release. For example, the followers apply
-// the release and their cell time advances, while the leader waits for its own disk and renews the
-// holder's lease until it resigns. Only a later time or leader in the log rules this out.
+// Whether the former holder may still be unaware of the last forced release. If so, a new leader
+// must not count the elapsed time toward the lock-delay. For example, the followers apply the
+// release, while the old leader waits for its own disk and renews the holder's lease until it
+// resigns. Only a later log entry with a higher cell time, or from another leader, rules this out.
 bool Node::State::may_force_be_untold() const {
   return last_force.leader == table.meta().leader && last_force.leader &&
          last_force.cell_ms == table.meta().cell_time_ms && !HF_MUTANT(successor_uses_up_delay);

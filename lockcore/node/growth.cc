@@ -48,7 +48,8 @@ std::optional<base::Error> Node::State::refuse_growth(const locks::Body& body) c
                      {{"limit", "diskSpace"}, {"nodes", nodes}}};
 }
 
-// Rechecks a batch: commands admitted before the disks became nearly full could exceed the reserve.
+// Rejects the commands of a batch that add data, if the disks have become nearly full since those
+// commands were queued. They could otherwise use up the reserved disk space.
 void Node::State::drop_growth(locks::Batch& batch, Effects& fx) {
   if (replica.room().without.empty()) return;
   std::erase_if(batch.commands, [&](const locks::Command& command) {

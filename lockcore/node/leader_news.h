@@ -22,7 +22,8 @@ inline uint64_t leader_news(const Node& node) {
   return news | uint64_t{1} << 63;
 }
 
-// Losing the leader doesn't count as a change, because the client could only ask again.
+// Whether to wake a client that last saw the value `seen`. Losing the leader doesn't wake it,
+// because without a leader the client could only start another wait.
 constexpr bool is_news(uint64_t news, uint64_t seen) {
   return news != seen && news != kNoLeaderNews;
 }

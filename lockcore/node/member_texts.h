@@ -8,7 +8,7 @@
 
 namespace holdfast::node {
 
-// These two return how the history's note begins when a node is added, and when it is promoted.
+// The beginnings of the history notes that record a node's addition and its promotion.
 inline std::string added_note_prefix(base::NodeId id) {
   return "node " + std::to_string(id.value) + " at ";
 }

@@ -39,8 +39,9 @@ std::optional<Ticket> Node::give_ticket(const base::Principal& caller, uint64_t 
   return Ticket{client, state.cell_time_ms(now) + ttl_ms};
 }
 
-// P13: the registration names its ballot, and has no effect under a later leader. That leader may
-// have told the client that nothing was ever executed under this id.
+// Queues the client's registration if `first` is the first command that uses a ticket. The
+// registration names this leader's ballot, and has no effect under a later leader (P13), which may
+// already have told the client that nothing was ever executed under this id.
 void Node::State::use_ticket(const locks::Command& first) {
   const base::ClientId client = first.op.client;
   Tickets::Entry* ticket = leader->tickets.find(client);
