@@ -29,7 +29,8 @@ void CatchUp::fetch_from(base::NodeId source, base::Slot upto) {
 void CatchUp::on_chosen_elsewhere(base::NodeId source, base::Slot upto, base::Slot chosen_upto,
                                   base::Instant now) {
   if (upto <= chosen_upto || upto.value >= kMaxCounter) return;
-  // An overdue source can be replaced: a paused node keeps its connections open, but never replies.
+  // Keep the current source only until its reply is overdue. It may be a paused node, which keeps
+  // its connections open but never replies.
   if (is_under_way_ && now < late_at_ && source_ != source) return;
   fetch_from(source, upto);
 }
@@ -105,7 +106,8 @@ bool CatchUp::finish_reply(base::NodeId from, const FetchReply& message, base::S
   return false;
 }
 
-// Buffered entries are learned one write at a time, so that a slow disk doesn't appear stalled.
+// Buffered entries are moved into the log only once its previous write is durable. Queuing them all
+// at once would make a slow disk appear stalled.
 bool CatchUp::has_buffered(const Position& at) const {
   return !buffer_.empty() && buffer_.front().slot == at.chosen_upto.next() &&
          at.chosen_upto < at.window_end && at.durable_upto == at.chosen_upto;

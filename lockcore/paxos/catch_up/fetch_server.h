@@ -16,7 +16,6 @@ class FetchServer {
   explicit FetchServer(const Options& options) : message_bytes_(options.message_bytes) {}
 
   void on_fetch(base::NodeId from, const Fetch& message, const Log& log, Effects& fx);
-  // The driver has completed a LogRead.
   void on_log_read(uint64_t id, std::vector<base::Entry> entries, const Log& log, Effects& fx);
   void on_peer_lost(base::NodeId peer);
 

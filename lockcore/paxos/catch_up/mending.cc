@@ -68,7 +68,8 @@ bool Mending::lacks_values(const Log& log) const {
   return is_active(log) && log.chosen_upto() < upto(log);
 }
 
-// The node polls its peers instead of waiting for a leader: without its vote there may be none.
+// The node asks its peers for the lost slots in rotation. It doesn't wait to hear from a leader,
+// because without this node's vote the cell may be unable to elect one.
 std::optional<base::NodeId> Mending::on_tick(const Membership& members, const Log& log,
                                              bool is_catching_up, base::Instant now) {
   if (!lacks_values(log) || now < ask_at_) return std::nullopt;
@@ -79,7 +80,8 @@ std::optional<base::NodeId> Mending::on_tick(const Membership& members, const Lo
   return peer->id;
 }
 
-// A reply that lacks the slot leaves it in doubt: a value may have been chosen without that peer.
+// Deliberately does nothing, except as a planted bug. A slot stays in doubt even if the peer has no
+// chosen value for it, because a value may have been chosen without that peer.
 void Mending::on_fetch_reply(const FetchReply& message) {
   if (HF_MUTANT(mended_by_a_node_without_it) && message.chosen_upto < message.from) rows_upto_ = {};
 }
@@ -106,8 +108,8 @@ void Mending::on_old_row_damaged(base::Slot slot, const Log& log, Effects& fx) {
       slot.value));
 }
 
-// Once the row's effect is recorded, only a lagging node could need it. That node can use another
-// peer, or a snapshot.
+// A corrupt row can be trimmed once state.db holds its effect. Only a lagging node could still need
+// the row, and that node can use another peer or a snapshot.
 base::Slot Mending::take_trim_point(const Log& log) {
   if (!trim_through_ || log.recorded() < trim_through_) return {};
   return std::exchange(trim_through_, {}).next();

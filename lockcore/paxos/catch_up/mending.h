@@ -34,9 +34,10 @@ class Mending {
   Mending(const Options& options, const base::RecoveredLog& recovered, const Log& log, Effects& fx);
 
   bool is_active(const Log& log) const { return log.durable_upto() < rows_upto_ || has_gap(log); }
-  base::Slot upto(const Log& log) const;  // the last slot in doubt
+  base::Slot upto(const Log& log) const;  // the last slot that needs repair
   StateHealth health(const Log& log) const;
-  // Both return true if nothing needs repair, or if there are two voters and only rows were lost.
+  // A node may promise and accept if it has nothing to repair. In a cell of two voters, it may also
+  // do so if it has lost only log rows.
   bool may_promise(const Prepare& message, const Log& log) const;
   bool may_accept(const Membership& members, const Log& log) const;
 
@@ -54,8 +55,9 @@ class Mending {
   // Returns the slot below which to trim the log to delete such corrupt rows. 0: don't trim now.
   base::Slot take_trim_point(const Log& log);
   void on_state_damaged() { is_state_damaged_ = true; }
-  // Whether this node may restart with an empty state.db now. Two nodes must never do so at once,
-  // because the remaining nodes might not form a quorum, or might have no intact state.
+  // Whether this node may discard its corrupt state.db now, and restart without one. Two nodes must
+  // never do so at once, because the remaining nodes might not form a quorum, or might have no
+  // intact state.db to copy.
   static bool may_discard_state(const Membership& members);
 
  private:

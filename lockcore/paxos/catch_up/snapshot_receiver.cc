@@ -44,9 +44,9 @@ void SnapshotReceiver::request(const Peer& source, const Membership& members,
 // A node that sent a corrupt snapshot would send the same one again, so another node is asked next.
 // That node's snapshot may be older, which is harmless if the log continues from it.
 //
-// Counter-example to avoiding the bad source permanently: two lagging nodes both get a corrupt
-// snapshot from the third, and then ask only each other. The other peers are tried in rotation,
-// because the first of them may have no snapshot.
+// The bad source is skipped only once. Otherwise two lagging nodes that both got a corrupt snapshot
+// from the third would ask only each other forever. The substitute is picked in rotation, because
+// any one peer may have no snapshot.
 const Peer& SnapshotReceiver::choose_source(const Peer& wanted, const Membership& members) {
   if (wanted.id != bad_source_) return wanted;
   const std::span<const Peer> peers = members.peers();
@@ -105,7 +105,8 @@ bool SnapshotReceiver::on_reply(base::NodeId from, SnapshotReply message, base::
   if (d.id == 0) {
     if (part.offset != 0) return false;
     if (part.slot <= chosen_upto) {
-      // This source's log continues from its snapshot, so it has the missing slots.
+      // The snapshot is no newer than this node's log. The source's log has all the slots after its
+      // snapshot, so fetch the missing slots from that log instead.
       d = {};
       return true;
     }
@@ -142,7 +143,8 @@ void SnapshotReceiver::on_refused(base::SnapshotId id, const std::string& why, b
                                   Effects& fx) {
   if (id != download_.id || id == 0) return;
   fx.error(fmt::format("a {} can't be used: {}", describe(), why));
-  // Back off after repeated failures: a download may be gigabytes, and no node may have a good one.
+  // Back off after repeated failures: each download may be gigabytes, and it is possible that every
+  // node's snapshot is corrupt.
   if (++refusals_ > 1 && !HF_MUTANT(unusable_asked_for_again)) {
     paused_until_ = now + election_ * kReceiverPatience;
   }
@@ -169,7 +171,8 @@ void SnapshotReceiver::on_slow_link(base::NodeId peer, base::Instant until) {
   if (download_.source == peer) download_.give_up_at = std::max(download_.give_up_at, until);
 }
 
-// A restarted source's snapshot file may have different pages, even for the same slot.
+// If the source has restarted, download from the beginning: its new snapshot file may have
+// different pages, even for the same slot.
 void SnapshotReceiver::on_peer_restarted(base::NodeId peer, base::Instant now) {
   if (download_.source == peer && download_.id != 0 && !download_.is_complete) start_over(now);
 }

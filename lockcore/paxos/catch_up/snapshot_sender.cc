@@ -24,7 +24,8 @@ void SnapshotSender::on_fetch(base::NodeId from, const SnapshotFetch& message,
   receiver.forget_at = now + election_ * kSenderPatience;
   if (receiver.reads >= base::kSnapshotPartsInFlight) return;  // the peer will ask again
   ++receiver.reads;
-  // A newer snapshot would restart the other downloads, so allow any that the log continues from.
+  // Opening a newer snapshot would make the other receivers start over. So if there are any, accept
+  // every snapshot whose following slots are still in this node's log.
   if (receivers_.size() > 1) at_least = unknown.slot;
   const size_t bytes = std::min<uint64_t>(message.max_bytes, base::kSnapshotPartBytes);
   fx.snapshot_reads.push_back({from, message.id, message.offset, bytes, at_least});

@@ -18,7 +18,6 @@ class SnapshotSender {
   // a snapshot of slot `at_least` or later.
   void on_fetch(base::NodeId from, const SnapshotFetch& message, base::Slot first_retained,
                 base::Slot at_least, base::Instant now, Effects& fx);
-  // The driver has completed a SnapshotRead.
   void on_read(base::NodeId peer, base::SnapshotId asked, base::SnapshotPart part,
                base::Instant now, Effects& fx);
   // The first slot that a receiver will fetch, or kMaxCounter if there is no receiver.
