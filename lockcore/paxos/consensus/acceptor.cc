@@ -89,8 +89,9 @@ std::optional<base::Slot> Acceptor::accept(base::NodeId from, Accept message, bo
       case Verdict::kDiverged: return slot;
     }
   }
-  // P8: the echo shows that this node had promised no higher ballot when it received the counter.
-  // That remains true even if it promises a higher ballot while the reply waits for the disk.
+  // P8: echoing the confirm counter states that this node had promised no higher ballot when the
+  // Accept arrived. So the reply stays valid even if this node promises a higher ballot while the
+  // reply waits for the disk.
   if (HF_MUTANT(accept_before_durable)) {
     fx.send(from, std::move(reply));
   } else if (gate_.held() < base::kMaxHeldAnswers) {
@@ -110,7 +111,8 @@ Acceptor::Verdict Acceptor::accept_entry(base::Entry entry, bool mends) {
   if (entry.slot < std::max(log_.first_in_memory(), log_.first_retained())) {
     return Verdict::kIgnored;
   }
-  // P11: lost rows are replaced in slot order, so that a restart still detects the remaining ones.
+  // P11: a node that has lost rows replaces them in slot order, so that after a restart it can
+  // still detect which rows are missing.
   if (mends && entry.slot > log_.chosen_upto().next() && !log_.find({entry.slot.value - 1})) {
     return Verdict::kIgnored;
   }

@@ -44,9 +44,11 @@ ConfirmRounds::Round ConfirmRounds::start_round(base::Instant now) {
   const bool is_wanted = wanted_ > broadcast_;
   if (!is_due && (!is_wanted || in_round_ > confirmed_)) return Round::kNone;
   start_broadcast();
-  // A periodic heartbeat must not delay requested rounds: on long links one is usually in flight.
+  // Only a round that a request wanted counts as in flight. On a high-latency link a periodic round
+  // is nearly always in flight, and requests would otherwise have to wait for it.
   if (is_wanted) in_round_ = broadcast_;
-  // A requested round doesn't postpone the periodic one, which tells all followers what is chosen.
+  // A round for a request doesn't postpone the periodic heartbeat, because it may go to only a
+  // quorum, and all followers need to hear which slots are chosen.
   if (!is_due) return Round::kWanted;
   heartbeat_at_ = now + heartbeat_;
   return Round::kHeartbeat;

@@ -42,7 +42,8 @@ class ConfirmRounds {
   base::Instant next_heartbeat() const { return heartbeat_at_; }
 
   void on_echo(size_t voter, base::Confirm echoed, base::Instant now);
-  // The leader echoes its own counters, because it steps down before it promises a higher ballot.
+  // Counts the leader itself toward the quorum for every counter that it has sent. This is valid
+  // because a leader steps down before it promises a higher ballot.
   void count_own_echo(base::Instant now);
 
   void check_invariants() const;
@@ -51,7 +52,7 @@ class ConfirmRounds {
   base::Duration heartbeat_;
   Electorate electorate_;
   size_t self_;
-  // Each of these fields holds the newest counter of its kind.
+  // Each of these fields holds the highest counter so far: allocated (drawn_), wanted, and so on.
   base::Confirm drawn_;
   base::Confirm wanted_;     // by a request; <= drawn_
   base::Confirm sent_;       // in any message; <= drawn_

@@ -10,11 +10,12 @@ namespace holdfast::paxos {
 
 namespace {
 
-// Voters don't start elections while they hear from a candidate, so its patience is limited to
-// kLongestPatience, or to kPatientElections election timeouts if that is longer.
+// A waiting candidate keeps the other voters from starting elections. So its timeout (patience_) is
+// limited to kLongestPatience, or to kPatientElections election timeouts if that is longer.
 constexpr auto kLongestPatience = base::Duration::from_ms(8'000);
 constexpr int64_t kPatientElections = 4;
-// Longer than the two election timeouts within which voters probe after a candidate goes silent.
+// How many election timeouts a lagging candidate leaves for another voter to start an election. The
+// voters probe within two timeouts of the candidate's last message, so this must exceed two.
 constexpr int64_t kMakeWayElections = 3;
 
 }  // namespace
@@ -65,8 +66,8 @@ void ElectionTimer::on_leader_link_closed(base::Instant now) {
   deadline_ = std::min(deadline_, now + short_wait());
 }
 
-// Probes are retried soon, with backoff: they are cheap, and a "no" may only mean that the other
-// node's timeout expires a little later.
+// A failed probe is retried soon, with backoff. Probes are cheap, and a voter may have said no only
+// because it times out on the old leader slightly later than this node.
 void ElectionTimer::on_probe_sent(base::Instant now) {
   forget_leader();
   const uint32_t doublings = std::min<uint32_t>(failed_probes_++, 3);
@@ -79,8 +80,9 @@ void ElectionTimer::on_ballot_started(base::Instant now) {
   deadline_ = now + patience_;
 }
 
-// Counter-example to a fixed patience: a round trip takes 0.8 s. A's timeout is 0.5 s, and B's and
-// C's are 3 s. A always runs first, and gives up before the promises arrive. B and C never run.
+// A candidate's timeout must be able to grow. Suppose that a round trip takes 0.8 s, A's timeout is
+// 0.5 s, and B's and C's are 3 s. A always starts an election first, and abandons it before the
+// promises arrive. Its messages keep resetting B's and C's timers, so no leader is ever elected.
 void ElectionTimer::raise_patience(base::Duration wanted) {
   if (HF_MUTANT(patience_never_grows)) return;
   patience_ =
@@ -102,20 +104,23 @@ void ElectionTimer::on_ballot_timed_out() {
   raise_patience(patience_ * 2);
 }
 
-// The rival may still be writing its ballot. Counter-example to retrying soon: A's and B's writes
-// take 3 s. Each starts a higher ballot while the other is writing, and then rejects the other's.
+// After losing to a higher ballot, wait longer by the duration of this node's last ballot write,
+// because the rival may still be writing its ballot. Otherwise two nodes whose writes take 3 s
+// would keep outbidding each other, each while the other is writing, and neither would win.
 void ElectionTimer::on_outbid() {
   if (HF_MUTANT(slow_candidates_duel)) return;
   deadline_ = deadline_ + std::min(ballot_write_, kLongestWrite);
 }
 
-// The first confirm round takes about as long as the promises did, so it gets extra time. Later
-// rounds overlap, so one completes every heartbeat interval, however high the latency is.
+// A new leader gets extra time before it steps down for lack of a quorum, because its first confirm
+// round takes about as long as the promises did. Later rounds overlap, so one completes every
+// heartbeat interval, however high the latency is.
 void ElectionTimer::on_election_won(base::Instant now) {
   failed_probes_ = 0;
   const base::Duration took = now - ballot_started_at_;
   if (!HF_MUTANT(first_round_hurried)) first_round_until_ = now + std::min(took, patience_) * 2;
-  // After a slow election, keep the raised patience: a membership change needs a new ballot.
+  // Reset the candidate's timeout only after a fast election. After a slow one, this leader will
+  // need the raised timeout again for the new ballot that follows a membership change.
   if (took < election_) on_leader_found();
 }
 
@@ -134,8 +139,9 @@ void ElectionTimer::make_way(base::Instant now) {
   postpone_to(now + election_ * kMakeWayElections + patience_);
 }
 
-// Messages that arrived during the pause are still unread, so the leader's silence proves nothing
-// yet. Consecutive pauses are not forgiven, or a machine that is always late would never probe.
+// After this process was paused, the leader's messages may be waiting unread, so allow two
+// heartbeat intervals to read them before timing out. Pauses in quick succession get no extension.
+// Otherwise an overloaded node, whose timers always fire late, would never start an election.
 bool ElectionTimer::forgive_pause(base::Instant now) {
   if (now <= paused_until_ + election_) return false;
   paused_until_ = now + heartbeat_ * 2;

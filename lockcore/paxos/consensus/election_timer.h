@@ -19,7 +19,8 @@ class ElectionTimer {
         patience_(options.election),
         random_(options.random_seed) {}
 
-  // At the deadline, a follower starts to probe, and a probing node or a candidate starts over.
+  // At the deadline, a follower starts to probe (it asks whether a quorum would promise), and a
+  // probing node or a candidate abandons its attempt and probes again.
   base::Instant deadline() const { return deadline_; }
   void set_deadline(base::Instant deadline) { deadline_ = deadline; }
   void postpone_to(base::Instant earliest);
@@ -48,14 +49,15 @@ class ElectionTimer {
   void on_resumed(base::Instant now) { first_round_until_ = now + election_ * 2; }  // P14
   void on_leader_found();
 
-  // A candidate that takes too long to fetch missing slots yields to a voter that has them. It
-  // yields only once per election, because that voter may be unable to lead.
+  // A candidate that takes too long to fetch missing slots abandons its ballot, so that a voter
+  // that has those slots can run. It does so only once until a leader is found, because that voter
+  // may be unable to lead.
   void on_candidate_lags(base::Instant now);
   bool should_make_way(base::Instant now) const { return now >= make_way_at_; }
   void make_way(base::Instant now);
 
-  // A large message is in transit, so silence before `until` is not a failure
-  // (members/slow_link.h).
+  // A large message is in transit on a slow link (members/slow_link.h), so don't treat the peers'
+  // silence as a failure before `until`.
   void on_slow_link(base::Instant until) { slow_until_ = until; }
   // Extends the timeouts after a pause of this process. Returns false, and does nothing, if the
   // previous pause was too recent.

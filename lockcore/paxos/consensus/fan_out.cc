@@ -5,7 +5,8 @@ namespace holdfast::paxos {
 namespace {
 
 constexpr size_t kMaxDeferredBytes = 256 * 1024;
-// How often the preferred quorum is reselected. Another may be faster, but switching has a cost.
+// The number of heartbeats after which the preferred quorum is selected again, in case other voters
+// have become faster. Selecting has a cost, because the proposals then go to all voters.
 constexpr int kPreferredHeartbeats = 20;
 
 }  // namespace
@@ -31,8 +32,8 @@ void FanOut::on_heartbeat(base::Slot proposed_upto) {
 void FanOut::on_chosen(base::Slot slot, VoterSet votes, size_t last_voter,
                        base::Duration disk_wait) {
   if (preferred_ || slot < race_from_ || delay_ == base::Duration{}) return;
-  // If the followers chose the slot without the leader, the leader replaces the slowest of them,
-  // because it writes every entry anyway. The exception is a leader whose own disk is slow.
+  // If the quorum didn't include the leader, prefer the leader over the quorum's slowest voter,
+  // because the leader writes every entry anyway. Don't do so if the leader's own disk is slow.
   if (!votes.has(self_) && disk_wait < delay_) {
     votes.remove(last_voter);
     votes.add(self_);
@@ -56,7 +57,7 @@ std::optional<FanOut::Flush> FanOut::on_tick(VoterSet linked, Progress sent, Pro
   const bool is_busy = expected_.slot < sent.slot;
   if (is_busy && !is_late) {
     // The preferred quorum is keeping up, so the other voters can wait for the next heartbeat.
-    // Their work would only compete for CPU and disk.
+    // Sending them the entries now would only add CPU and disk load to a busy cell.
     start_timer(sent, now);
     return std::nullopt;
   }

@@ -216,8 +216,8 @@ void Leader::finish_turn(base::Instant now, Effects& fx) {
   send_round(now, fx);
   rounds_.count_own_echo(now);
   answer_reads(now, fx);
-  // TakeOver waits until all proposals are chosen, so the successor has nothing to propose again.
-  // It isn't sent after a Reconfigure, which ends this ballot anyway.
+  // Send TakeOver only once all proposals are chosen, so that the successor has nothing to propose
+  // again. Don't send it after a Reconfigure, which ends this ballot anyway.
   if (transfer_ && proposer_.is_drained() && transfer_->is_time_to_send(now)) {
     bring_up_to_date(transfer_->to(), now, fx);
     fx.send(transfer_->to(), TakeOver{ballot_, log_.chosen_upto()});
@@ -263,7 +263,8 @@ void Leader::answer_reads(base::Instant now, Effects& fx) {
   if (!new_leader || log_.chosen_upto() < new_leader) return;
   for (const ReadIndexServer::Question& question : reads_.take_confirmed(rounds_.confirmed())) {
     bring_up_to_date(question.peer, now, fx);  // saves the peer a Fetch
-    // The applied slot could be too low: another node may have applied more, and served it.
+    // Reply with the chosen slot, not the leader's applied slot: another node may have applied more
+    // than the leader, and shown the result to a client.
     fx.send(question.peer, ReadIndexReply{ballot_, question.query.process, question.query.number,
                                           log_.chosen_upto()});
   }

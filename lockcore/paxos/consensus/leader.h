@@ -51,7 +51,8 @@ class Leader {
   base::Confirm want_confirm() { return rounds_.want(); }
   void on_echo(base::NodeId from, base::Confirm echoed, base::Instant now);
   void on_read_index_query(base::NodeId from, const ReadIndexQuery& query);
-  // When this leader loses its quorum, unless a round completes first. At least `patient_until`.
+  // The time at which this leader considers its quorum lost, unless a confirm round completes
+  // first. It is never earlier than `patient_until`.
   base::Instant quorum_deadline(base::Instant patient_until) const;
 
   // -- transfer (P7)

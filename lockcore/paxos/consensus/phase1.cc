@@ -11,8 +11,9 @@ namespace holdfast::paxos {
 
 namespace {
 
-// An acceptor accepts at most kMaxUnappliedSlots above its applied slot, but after a restart it may
-// report less than it had applied. A row beyond this generous limit can't come from a correct node.
+// How far a promise's rows may lie above the chosen slot that it reports. An acceptor accepts at
+// most kMaxUnappliedSlots above its applied slot, but after a restart it may report a lower slot
+// than it had applied. So the limit is generous, and no correct node exceeds it.
 constexpr uint64_t kMaxSlotsAhead = 64 * base::kMaxUnappliedSlots;
 
 constexpr int64_t kPromiseHeartbeats = 2;
@@ -64,9 +65,9 @@ bool Phase1::is_plausible(const Promise& message) {
   });
 }
 
-// The voter builds each part after the previous one has arrived, and no longer accepts anything in
-// a lower ballot. So if no part reports one of its rows, the voter knew that row to be chosen, and
-// the highest chosen_upto among the parts covers it.
+// A long promise arrives in parts. The voter builds each part after the previous one has arrived,
+// and no longer accepts anything in a lower ballot. So if no part reports one of its rows, the
+// voter knew that row to be chosen, and the highest chosen_upto among the parts covers it.
 //
 // Counter-example to using the last part's chosen_upto: B knows that slot 5 is chosen, so its first
 // part omits it. B restarts, and forgets that (docs/internals/protocol.md). Its last part starts at
@@ -101,9 +102,10 @@ bool Phase1::on_pending(base::NodeId from, base::Instant now) {
   return true;
 }
 
-// A complete promise stays valid, because its rows are on the voter's disk. But the slots that it
-// omitted as chosen may no longer be fetchable from the restarted voter. So the voter must report
-// again if this node still lacks such slots, or if the promise was incomplete.
+// A restarted voter's complete promise stays valid, because its rows are on the voter's disk. But
+// the voter may have forgotten that the slots which it omitted are chosen, and then can't serve a
+// Fetch for them. So discard its promise if this node still lacks such slots, or if the promise was
+// incomplete. The voter is then asked again.
 void Phase1::on_peer_restarted(base::NodeId peer, base::Slot chosen_upto) {
   if (HF_MUTANT(promise_of_two_processes)) return;
   std::erase_if(answers_, [&](const Answer& answer) {
@@ -146,7 +148,8 @@ std::optional<Phase1::Answer> Phase1::furthest_of_quorum(const Membership& membe
 }
 
 EntriesBySlot Phase1::take_values(base::Slot chosen_upto) {
-  // Drop rows beyond the reach of any complete promise. They come from incomplete promises.
+  // Drop the rows too far above the chosen slots for any complete promise to have reported them.
+  // They come from incomplete promises, which phase 1 doesn't need.
   values_.erase(values_.upper_bound(base::Slot{chosen_upto.value + kMaxSlotsAhead}), values_.end());
   return std::exchange(values_, {});
 }

@@ -110,7 +110,7 @@ std::optional<Proposer::Range> Proposer::take_own_votes(const WriteGate& gate) {
 
 bool Proposer::count_vote(base::Slot slot, size_t voter, const Electorate& electorate) {
   if (slot <= log_.chosen_upto()) return false;
-  // P4: only votes of one ballot add up. The vote is for this ballot, so the row must be too.
+  // P4: only votes of the same ballot form a quorum, so ignore the vote if the row has another.
   const Row* row = log_.find(slot);
   return row != nullptr && row->entry.ballot == ballot_ && log_.add_vote(slot, voter, electorate);
 }

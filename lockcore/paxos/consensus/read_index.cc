@@ -7,8 +7,8 @@
 
 namespace holdfast::paxos {
 
-// Counter-example to sharing a query that was already sent: the leader replies to the query, and
-// then grants a lock. The lock's holder reads from this node, and doesn't see its own grant.
+// A new read must not share a query that was already sent. The leader may have replied to that
+// query, and then granted a lock. If the holder now read from this node, it could miss its grant.
 uint64_t ReadIndexClient::want() {
   const bool joins =
       wanted_ > asked_ || (HF_MUTANT(read_joins_older_question) && asked_ > answered_);

@@ -58,7 +58,6 @@ class ReadIndexServer {
   bool is_repeated(base::NodeId from, const ReadIndexQuery& query) const;
   // Holds the query until round `needed` is confirmed. It replaces the peer's previous query.
   void add(base::NodeId from, const ReadIndexQuery& query, base::Confirm needed);
-  // Removes and returns the queries whose round is confirmed.
   std::vector<Question> take_confirmed(base::Confirm confirmed);
 
  private:

@@ -39,7 +39,8 @@ void Roles::become_probing(base::Instant now) {
 void Roles::become_candidate(base::Instant now, Effects& fx) {
   HF_ASSERT(!leading_);
   const uint64_t step = HF_MUTANT(ballot_used_again) ? 0 : 1;
-  // After a handover the old leader keeps sending heartbeats, which must not cause a withdrawal.
+  // P14: only a candidate that won a probe may withdraw its ballot on hearing from the old leader.
+  // In a handover, which skips the probe, the old leader's heartbeats are expected to continue.
   const bool may_withdraw = is(Role::kProbing) && has_support();
   role_ = Role::kCandidate;
   own_ballot_ = {acceptor_.highest_round() + step, members_.self()};
@@ -120,8 +121,9 @@ bool Roles::take_change() {
   return std::exchange(reported_, present) != present;
 }
 
-// A node that missed a few heartbeats is probing, and knows no leader. But its leader may still be
-// running, and would propose nothing for an election timeout if this node ignored the handover.
+// Accepts a handover from the last leader even if this node has missed some heartbeats, and so
+// currently knows no leader. If it ignored the handover, that leader would wait, and propose
+// nothing, for an election timeout.
 bool Roles::may_take_over_from(const base::Ballot& ballot) const {
   if (leader() || HF_MUTANT(prober_ignores_handover)) return leader_ballot_ == ballot;
   return last_followed_ == ballot && acceptor_.promised() <= ballot;
@@ -141,7 +143,8 @@ void Roles::on_quorum_lost(base::Instant now, Effects& fx) {
   constexpr std::string_view kWhy = "no quorum answered for an election timeout";
   const base::Slot new_leader = leading_->proposer().new_leader_slot();
   const base::Confirm confirmed = leading_->rounds().confirmed();
-  // Require a new confirmed round, or a leader would resume forever if only its probes get through.
+  // Keep the ballot only if a round was confirmed since this leader was last dormant. Otherwise, on
+  // a network that delivers only its probes, it would resume and lose its quorum forever.
   const bool has_served =
       new_leader && log_.applied() >= new_leader && confirmed > confirmed_at_loss_;
   if (!has_served || leading_->transfers_to() || HF_MUTANT(blip_ends_ballot)) {

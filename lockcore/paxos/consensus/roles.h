@@ -7,8 +7,8 @@
 // Each role has its own state, which exists only while the node has that role: the replies to the
 // probe, a Phase1, or a Leader. handlers/election.h decides when the role changes.
 //
-// The exception (P14) is a leader that loses its quorum and becomes *dormant*. Its role is probing,
-// but it keeps its ballot and its Leader, and resumes if a quorum has promised no higher ballot.
+// The one exception (P14) is a leader that loses its quorum and becomes *dormant*. Its role is
+// probing, but it keeps its ballot and Leader, and resumes if a quorum has promised nothing higher.
 #pragma once
 
 #include <cstddef>
@@ -78,7 +78,8 @@ class Roles {
   // would otherwise unseat the current leader.
   bool may_take_over_from(const base::Ballot& ballot) const;
   // The leader of `ballot` permits this node to skip the probe. The permit expires when a higher
-  // ballot is promised, or after an election timeout, when that leader resumes proposing.
+  // ballot is promised, or after an election timeout, by which time that leader has abandoned the
+  // handover.
   void grant_permit(const base::Ballot& ballot, base::Instant now);
   bool has_permit(base::Instant now) const;
   void use_permit() { permit_ = {}; }
@@ -88,18 +89,21 @@ class Roles {
   void on_quorum_lost(base::Instant now, Effects& fx);
   bool is_dormant() const { return is(Role::kProbing) && leading_; }
   base::Instant dormant_until() const { return dormant_until_; }
-  // Returns true if this node is a dormant leader that declines a probe, because the network may
-  // have recovered. It declines for only one election timeout, as the prober may need its vote.
+  // Returns true if this node is a dormant leader and should say no to another node's probe,
+  // because the network may have recovered and it can then resume. It says no for only one election
+  // timeout, because the other node may need its vote.
   bool declines_probe(base::Instant now);
   void resume(base::Instant now, Effects& fx);
   // Whether the leader that this node last followed, although silent, may be dormant and resume.
   bool may_leader_resume(base::Instant now) const;
   // A candidate that is still writing its ballot withdraws it, to follow the leader of `ballot`.
   void withdraw_for(const base::Ballot& ballot, base::Instant now, Effects& fx);
-  // A rejected rival steps down, so this candidate must no longer withdraw, or no node would lead.
+  // Call this after rejecting another candidate's Prepare. That candidate will step down, so this
+  // one must no longer withdraw its own ballot, or no node would lead.
   void on_rival_rejected() { earlier_promise_ = acceptor_.promised(); }
-  // The promise to report in a ProbeReply. A rival should outbid a ballot that is still being
-  // written, but a dormant leader need not step down for one that can still be withdrawn.
+  // The promise to report in a ProbeReply. A ballot that this node is still writing is reported to
+  // rival candidates, so that they pick a higher one. It is hidden from the dormant leader while it
+  // can still be withdrawn, because that leader would step down on seeing it.
   const base::Ballot& promise_shown_to(const base::Ballot& asker) const {
     return asker == last_followed_ ? binding_promise() : acceptor_.promised();
   }

@@ -8,10 +8,11 @@ namespace holdfast::paxos {
 
 namespace {
 
-// At this ratio, an election's three writes take about a tenth as long as the stall so far.
+// The leader resigns only for voters that write this many times faster than its stalled write. An
+// election's three writes then take at most about a tenth as long as the stall has lasted.
 constexpr int64_t kTimesFaster = 32;
-// A voter that is silent for this long, while a follower still hears it, is assumed to be running
-// and only cut off from this leader.
+// If the leader hasn't heard a voter for this many election timeouts, but a follower still hears
+// that voter, it is assumed to be running, and cut off only from the leader.
 constexpr int64_t kOutOfReachElections = 2 * kHeardElections;
 
 }  // namespace
@@ -46,8 +47,8 @@ bool StallWatch::is_much_faster(const Peer& voter, base::Instant now) const {
   return now - *gate_.oldest() >= std::min(theirs * kTimesFaster, theirs + kLongestWrite);
 }
 
-// Returns a voter that satisfies `is_fit` and can reach a quorum of such voters, or nullptr. Voters
-// that this leader can't reach count toward that quorum, because it can't test them.
+// Returns a voter that satisfies `is_fit` and can reach a quorum of voters that do too, or nullptr.
+// A voter that this leader can't reach is assumed to satisfy it, since its disk can't be tested.
 template <class IsFit>
 const Peer* StallWatch::find_with_quorum(base::Instant now, IsFit is_fit) const {
   const auto is_ready = [&](const Peer& peer) {

@@ -6,9 +6,10 @@
 // than it does, which it measures by timing their votes. It doesn't resign for a brief stall: each
 // new leader resets every lease's TTL (L1), so frequent elections would keep dead holders' locks.
 //
-// Only votes for proposals made while the disk hangs count. Counter-example: shared storage stops
-// after the followers have written a slot, but before the leader has. The followers seem fast, but
-// none could write a promise. To get such votes, an idle leader proposes an empty *test write*.
+// The leader times only the votes for proposals made while its disk hangs. Older votes can mislead:
+// if shared storage stops after the followers have written a slot, but before the leader has, the
+// followers seem fast, yet none could write a promise. An idle leader proposes an empty batch, the
+// *test write*, to get votes that it can time.
 #pragma once
 
 #include <map>

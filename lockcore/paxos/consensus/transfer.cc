@@ -17,7 +17,8 @@ bool Transfer::is_time_to_send(base::Instant now) {
   return true;
 }
 
-// An overdue TakeOver is waiting for proposals to be chosen, so it needs no tick.
+// If send_at_ has passed, TakeOver is being held back until the proposals are chosen. The turn in
+// which that happens sends it, so only the transfer's timeout needs a tick.
 base::Instant Transfer::next_tick(base::Instant now) const {
   return send_at_ > now ? std::min(send_at_, until_) : until_;
 }

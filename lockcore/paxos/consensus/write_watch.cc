@@ -8,8 +8,9 @@ namespace holdfast::paxos {
 
 namespace {
 
-// A learner shows progress only by recording a slot. That takes two sequential writes, and each may
-// have to wait for an earlier write.
+// A member is stalled after this many times its usual write time without progress. A learner shows
+// progress only by recording a slot, which takes two sequential writes (log.db, then state.db), and
+// each may have to wait for an earlier write.
 constexpr int64_t kWritesUntilStalled = 4;
 // The minimum stall includes the second for which a learner may wait before it records a slot.
 constexpr auto kLeastStall = kLongestHiccup + base::Duration::from_ms(1'000);

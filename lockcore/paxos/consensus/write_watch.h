@@ -1,15 +1,16 @@
 // WriteWatch: the leader's view of whether each member's disk completes its writes. One object
-// serves one ballot. It decides when a membership change stops waiting for a member's test write,
-// and is refused (P9). A member that isn't stalled may still have a hung disk.
+// serves one ballot. A membership change stops waiting for a stalled member's test write, and is
+// refused (P9). Only a completed write shows that a disk works: a hang takes time to be detected.
 //
 // A node with a hung disk still responds to heartbeats, so only its write progress reveals the
 // hang. A member *owes* a write while it has not stored everything that it was sent. It is stalled
 // if it owes a write, and has stored nothing for much longer than its previous write took. So
 // neither an idle member nor a consistently slow one counts as stalled.
 //
-// Each member reports how long its previous write took, because a new ballot has no measurements.
-// Counter-example: a follower's fsync takes 3 s, and one change directly follows another. Its first
-// vote in the new ballot waits for the write of its promise, and so arrives only after 6 s.
+// Each member also reports how long its previous write took, because a new ballot has no
+// measurements yet. Without that report, a follower whose fsync takes 3 s would seem stalled when
+// one change directly follows another: its first vote in the new ballot waits for the write of its
+// promise, and so arrives only after 6 s.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +23,6 @@ namespace holdfast::paxos {
 
 class WriteWatch {
  public:
-  // One member's write progress.
   struct Sample {
     uint64_t stored = 0;  // grows with each completed write
     bool owes = false;
