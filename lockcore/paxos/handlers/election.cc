@@ -25,8 +25,9 @@ bool can_start_from_handover(const ReplicaState& s) {
 
 // The round-trip time to the nearest quorum. Zero: unknown.
 //
-// Each peer gets a ClockQuery once per election timeout. One that has stopped responding is left
-// out: a paused leader's last round trip may date from before the network became slow.
+// Round trips are measured by the ClockQuery that each peer gets once per election timeout. A peer
+// that has stopped responding, such as a paused leader, is left out, because its last round trip
+// may date from before the network became slow.
 base::Duration quorum_round_trip(const ReplicaState& s) {
   std::vector<base::Duration> trips{base::Duration{}};  // this node's own
   for (const Peer& peer : s.members.peers()) {
@@ -67,18 +68,20 @@ void on_timeout(ReplicaState& s, Effects& fx) {
   if (!s.members.self_votes()) return s.roles.forget_leader(s.now);
   if (s.roles.is_dormant()) {
     if (s.now >= s.roles.dormant_until()) return s.roles.step_down("", s.now, fx);
-    // P14: send probes instead of heartbeats. If this node can send but not receive, heartbeats
-    // would keep the other nodes from replacing it.
+    // P14: a dormant leader sends probes instead of heartbeats. If it can send but not receive, its
+    // heartbeats would keep the other nodes from replacing it.
     send_probes(s, fx);
     return s.timer.set_deadline(s.now + s.options.heartbeat);
   }
   if (const Phase1* phase1 = s.roles.candidate()) {
-    // The candidate is still writing its ballot. Keep waiting: a new one would take just as long.
+    // The candidate's disk is still writing its ballot. Don't time out, because writing a new
+    // ballot would take just as long.
     if (!phase1->has_sent_prepares() && !HF_MUTANT(slow_ballot_given_up)) {
       return s.timer.set_deadline(s.now + s.options.election);
     }
-    // Check the round trips only now, because those known at the ballot's start could predate the
-    // probe. By now each supporter has also replied to a ClockQuery that was sent after the probe.
+    // Before giving up, extend the timeout if the network is slow. This is done now, not when the
+    // ballot starts, because the round trips known then could be outdated. By now each voter that
+    // supported the probe has also replied to a ClockQuery that was sent after the probe.
     s.timer.allow_for(quorum_round_trip(s));
     if (s.now < s.timer.deadline()) return;
     s.timer.on_ballot_timed_out();
@@ -123,7 +126,8 @@ void on_probe(ReplicaState& s, const Peer& from, const Probe& message, Effects& 
   const bool has_leader = s.roles.has_own_ballot() || s.timer.hears_leader(s.now);
   // Say no if the promise would never come, because the disk is dead or data needs repair (P11).
   const bool can_promise = !s.gate.is_dead(s.now) && s.mending.may_accept(s.members, s.log);
-  // P14: prefer a dormant leader. It resumes without a write, whereas an election needs the disks.
+  // P14: say no to let a dormant leader resume, if this node is that leader, or if its disk hangs.
+  // Resuming needs no disk write, whereas an election would wait for this node's disk.
   const bool awaits_leader =
       s.roles.declines_probe(s.now) || (s.gate.hangs(s.now) && s.roles.may_leader_resume(s.now));
   const bool yes = (!has_leader && !awaits_leader && can_promise) || HF_MUTANT(probe_always_yes);

@@ -49,7 +49,8 @@ void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effec
   } else if (s.roles.leader_ballot() == message.ballot) {
     return;  // a late duplicate: the sender already leads in this ballot
   }
-  // The candidate may need longer than an election timeout to receive all promises.
+  // Restart the election timer at every Prepare, because the candidate may need longer than an
+  // election timeout to collect its promises.
   s.timer.on_heard(from, s.now);
   if (message.from != kNoSlots) return s.acceptor.answer_prepare(from.id, message, fx);
   // P7: tell the candidate that the promise is still being written, so that it keeps its ballot.
@@ -108,8 +109,8 @@ void on_receiving(ReplicaState& s, const Peer& from, base::Instant until, Effect
   if (!s.roles.is(Role::kFollower) || s.timer.heard_from() != from.id) return;
   s.timer.on_slow_link(until);
   s.timer.on_heard(from, s.now);
-  // The large message may be the first one from a candidate that has just won. No leader is known
-  // then, so shown_ballot() is the promised ballot.
+  // Tell the sender that its message is still arriving. It may be the first message of a candidate
+  // that has just won. This node then knows no leader yet, so the reply names the promised ballot.
   HeartbeatReply reply = heartbeat_reply(s, s.roles.shown_ballot(), {});
   reply.is_receiving = true;
   fx.send(from.id, reply);

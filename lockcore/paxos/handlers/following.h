@@ -11,8 +11,8 @@ void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx);
 void on_heartbeat(ReplicaState& s, const Peer& from, const Heartbeat& message, Effects& fx);
 void on_take_over(ReplicaState& s, const Peer& from, const TakeOver& message, Effects& fx);
 void on_read_index_reply(ReplicaState& s, const Peer& from, const ReadIndexReply& message);
-// More bytes of a large message have arrived. Wait for the rest until `until`
-// (members/slow_link.h).
+// More bytes of a large message have arrived (members/slow_link.h). If the sender is this node's
+// leader or candidate, don't time out on it before `until`.
 void on_receiving(ReplicaState& s, const Peer& from, base::Instant until, Effects& fx);
 
 }  // namespace holdfast::paxos::following

@@ -20,7 +20,8 @@ void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& messa
   if (message.is_receiving && leader->on_slow_link(from, s.now)) {
     s.timer.on_slow_link(s.now + slow_link_patience(s.options));
   }
-  // A follower may know more chosen slots than phase 1 found, and may ignore Accepts for them.
+  // Fetch the slots that only the follower knows to be chosen. Phase 1 may have missed that they
+  // are, and the follower may ignore Accepts for them, so the leader might never get a quorum.
   s.catch_up.on_chosen_elsewhere(from.id, message.chosen_upto, s.log.chosen_upto(), s.now);
   leader->on_echo(from.id, message.confirm, s.now);
 }

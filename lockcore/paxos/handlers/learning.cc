@@ -26,9 +26,10 @@ CatchUp::Position position(const ReplicaState& s) {
           .snapshot_bytes = snapshot.total_bytes()};
 }
 
-// Whether the fetched entry was, or may have been, chosen in a ballot above this node's own, so
-// that it must step down. Counter-example: it proposed x for the slot in ballot 2, and others chose
-// y in ballot 3. If it now reported the slot as chosen in ballot 2, a follower would apply x (P5).
+// Whether this node must step down because the fetched entry was, or may have been, chosen in a
+// ballot above its own. Suppose that this node proposed x for the slot in ballot 2, and others
+// chose y in ballot 3. If it kept leading and reported the slot as chosen, a follower that had
+// accepted x in ballot 2 would apply x (P5).
 bool deposes_us(const ReplicaState& s, const base::Entry& entry) {
   if (s.roles.is_dormant()) return true;
   if (s.roles.has_own_ballot() && entry.ballot > s.roles.own_ballot()) return true;
@@ -132,8 +133,8 @@ void trim_log(ReplicaState& s) {
   if (s.snapshot_receiver.install_write()) return;
   s.log.trim_below(s.mending.take_trim_point(s.log));
   if (!s.gate.is_open()) return;  // routine trimming isn't worth a separate write
-  // A connected member never needs slots that it has recorded, even after a restart. Until it has
-  // reported its recorded slot to the leader, it may need the whole log.
+  // Keep the rows that a connected member may still fetch: those above its recorded slot, from
+  // which it continues even after a restart. Until it has reported that slot, keep the whole log.
   base::Slot needed = std::min(s.log.recorded().next(), s.snapshot_sender.first_needed());
   if (s.roles.is(Role::kLeader)) {
     for (const Peer& peer : s.members.peers()) {

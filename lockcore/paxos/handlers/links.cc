@@ -114,15 +114,17 @@ void on_clock_query(const ReplicaState& s, const Peer& from, const ClockQuery& m
 }
 
 void on_clock_reply(ReplicaState& s, Peer& from, const ClockReply& message) {
-  // A time in the future comes from a query that this node sent before its machine rebooted.
+  // Ignore a query time in the future. This node sent that query before a reboot reset its clock.
   if (message.asked <= s.now) from.echoed = std::max(from.echoed, message.asked);
   from.replied_at = s.now;
   from.hears = message.hears;
-  // A late reply counts too: if a round trip exceeds the election timeout, all replies are late.
+  // Use the disk state even from a reply that arrives after the next query was sent. If a round
+  // trip exceeds the election timeout, all replies do.
   if (message.asked == from.echoed) s.space.on_reply(from.id, message.is_short, message.asked);
-  // A node without a leader fetches from any peer that is ahead. Counter-example to waiting for a
-  // leader: a learner is promoted, and the only other voter is removed. The new voter crashes
-  // before it has recorded either change. It restarts as a learner, and no other node can lead.
+  // A node without a leader fetches from any peer that is ahead, because there may never be a
+  // leader otherwise. For example, a learner is promoted, and the only other voter is removed. The
+  // new voter crashes before it has recorded either change. It restarts believing that it is a
+  // learner, and no other node can lead.
   if (!s.roles.leader()) {
     s.catch_up.on_chosen_elsewhere(from.id, message.chosen_upto, s.log.chosen_upto(), s.now);
   }

@@ -13,9 +13,9 @@ namespace holdfast::paxos::reconfigure {
 
 namespace {
 
-// Announces in the old ballot that the change is chosen. In the next ballot the followers would
-// have to fetch it (P5), and removed nodes would get no messages. A removed node that misses this
-// announcement learns of the change when its next hello is refused.
+// Before the old ballot ends, tells all peers that the change is chosen. If that waited for the
+// next ballot, the followers would have to fetch the entry (P5), and removed nodes wouldn't be told
+// at all. A removed node that misses this message finds out when its next hello is refused.
 void close_ballot(ReplicaState& s, Leader& leader, bool is_removed, Effects& fx) {
   // TakeOver goes first, because a node that has applied the change ignores a removed leader.
   if (const Peer* successor = is_removed ? leading::successors(s).best() : nullptr) {
@@ -64,7 +64,7 @@ void on_applied(ReplicaState& s, base::Slot slot, const base::Config& config, Ef
     if (!led) s.timer.set_deadline(s.now);
   }
   if (next != s.members.config()) adopt(s, std::move(next), fx);
-  // The leader hands over to itself. The next tick starts its new ballot.
+  // The former leader permits itself to skip the probe, so the next tick starts its new ballot.
   if (led && s.members.self_votes()) s.roles.grant_permit(ballot, s.now);
 }
 

@@ -78,7 +78,6 @@ struct ReplicaState {
   void start_following(bool probe_soon);
   // Tells the driver to exit the process. The replica ignores all further events.
   void fail(std::string reason, Effects& fx);
-  // Aborts if an invariant within or between the components is violated.
   void check_invariants() const;
 };
 
