@@ -46,8 +46,9 @@ Log::Log(const Options& options, const base::RecoveredLog& recovered, base::Slot
   }
 }
 
-// The rows above a gap stay out of the window until the gap is closed. The gap may be too long for
-// the window, and nothing needs those rows before then.
+// If there is a gap between state.db and the log (P11), the log's rows stay out of the in-memory
+// window until the gap is closed. The window may be too small to span the gap, and nothing needs
+// those rows before then.
 void Log::place_rows_above_gap() {
   if (above_gap_.empty() || chosen_upto_ < gap_upto_) return;
   for (base::Entry& entry : std::exchange(above_gap_, {})) {
@@ -56,8 +57,9 @@ void Log::place_rows_above_gap() {
 }
 
 base::Slot Log::window_end() const {
-  // The applied slot alone is not enough of a bound. A node whose disk stalls still applies slots
-  // that other nodes have made durable, so its pending writes would grow without limit.
+  // Bound the window by the durable slot as well as the applied one. A node whose disk stalls still
+  // applies slots that other nodes have made durable, so its pending writes could grow without
+  // limit.
   return base::Slot{std::min(applied_, durable_upto_).value + base::limits.unapplied_slots};
 }
 
@@ -114,7 +116,8 @@ bool Log::learn(base::Entry entry) {
   const base::Slot slot = entry.slot;
   HF_ASSERT(slot == chosen_upto_.next());
   const Row* row = find(slot);
-  // If the row stays, its ballot too is at or above the choosing one, so the values must be equal.
+  // The fetched entry's ballot is at or above the one that chose the value. An existing row with at
+  // least that ballot is kept, and must have the same value.
   const bool row_stays = row != nullptr && row->entry.ballot >= entry.ballot;
   if (row != nullptr && (row_stays || row->chosen) && !same_value(row->entry, entry)) return false;
   if (!row_stays) put(std::move(entry));

@@ -13,7 +13,8 @@ namespace holdfast::paxos {
 // first slot that another node may still request.
 base::Slot first_to_retain(const Log& log, const Options& options, base::Slot needed);
 
-// The oldest snapshot that is worth sending. The rows above an older one would be trimmed at once.
+// The slot of the oldest snapshot that is worth sending. The receiver of an older snapshot would
+// need log rows that are about to be trimmed.
 base::Slot oldest_useful_snapshot(const Log& log, const Options& options);
 
 }  // namespace holdfast::paxos
