@@ -88,11 +88,13 @@ void Admission::ban_directory(const std::string& reason, base::Instant now, Effe
 
 bool Admission::is_removal_confirmed(base::NodeId by, const Refusal& refusal) {
   if (refusal.removal_votes == 0) return false;
-  // No voter can need the promise of a node with an empty disk, so it may exit at once.
+  // A removed node normally keeps running in case a voter needs its promise. A node with an empty
+  // disk can't promise, so it may exit at the first report of its removal.
   if (founding_.state() == FoundingState::kEmpty) return !HF_MUTANT(removed_and_empty_waits);
   // After an address change, one node may respond at two members' addresses. Count it only once.
   removal_reports_[refusal.hello ? refusal.hello->node : by] = refusal.removed_by;
-  // Count only reports of the same configuration: other reporters may since have been removed.
+  // Count only the reports that name the same configuration version. A node that named another
+  // version may itself have been removed since.
   const auto reports = std::ranges::count_if(removal_reports_, [&refusal](const auto& report) {
     return report.second == refusal.removed_by;
   });
@@ -102,8 +104,8 @@ bool Admission::is_removal_confirmed(base::NodeId by, const Refusal& refusal) {
 std::optional<std::string> Admission::on_refused(base::NodeId by, const Refusal& refusal,
                                                  base::Instant now, Effects& fx) {
   std::string text = fmt::format("node {} refuses this node: {}", by.value, refusal.reason);
-  // Ignore refusals from another cell. A node of an older cell may know this node's id from that
-  // cell, and refuse a hello that this node sent while it was still empty.
+  // A refusal from another cell is only logged. A node of an older cell may know a former member
+  // with this node's id, and mistake a hello that this node sent while empty for that member's.
   const base::CellId cell = members_.config().cell;
   const bool is_of_another_cell = refusal.cell && cell && refusal.cell != cell;
   if (!is_of_another_cell) {
@@ -216,7 +218,8 @@ Admission::Verdict Admission::check_founder(const Hello& peer) const {
     return {refuse("{} is not in the cluster list {}", sender_text(peer), members_.listed_text())};
   }
   if (peer.founding == FoundingState::kProposed && founding_.is_proposer()) {
-    // Only this node can have made the peer's proposal, so it must have lost its disk since then.
+    // This node is the proposer, so the peer's stored proposal came from it. Its disk is now empty,
+    // so it must have lost its data since then.
     return {refuse("{} has a record of {}, which node {} proposed but no longer has: its disk was "
                    "lost or wiped during the bootstrap. If no listed node has finished "
                    "bootstrapping, empty all their data directories, except for any file "
@@ -265,9 +268,10 @@ std::optional<Refusal> Admission::check_member(const Hello& peer) const {
     return too_old;
   }
   if (peer.founding == FoundingState::kEmpty && peer.start_count != known.mark.start_count) {
-    // Every member stored the proposal before any node finished bootstrapping. But this hello may
-    // predate that, so it doesn't prove a lost disk. A healthy process soon sends a newer hello,
-    // and an old copy exits when it receives this node's hello.
+    // The peer says that its disk is empty, although every member stored the bootstrap proposal.
+    // That doesn't prove a lost disk, because the hello may have been sent before the peer stored
+    // the proposal. A healthy peer soon sends a newer hello, and an old copy of its directory exits
+    // when it receives this node's hello.
     return refuse("{} is a member of {}, but has no record of it (normal while it is joining)",
                   sender_text(peer), cell_text(config.cell));
   }
@@ -288,8 +292,9 @@ std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello&
                     mark.start_count, peer.start_count));
   }
   if (peer.start_count == mark.start_count) {
-    // A process's hello may be older than its messages on another connection, so compare nothing
-    // else. A false alarm would permanently cost the cell a voter.
+    // With the same start count, compare only the process nonce. A hello may be older than the same
+    // process's messages on another connection, so its promise and last slot may seem too low.
+    // Mistaking it for an old copy would permanently cost the cell a voter.
     const bool is_same = peer.process_nonce == mark.process_nonce;
     if (is_same || HF_MUTANT(second_copy_admitted)) return std::nullopt;
     return refuse_as_lost(peer.node,
@@ -306,8 +311,9 @@ std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello&
                                 mark.highest_accepted.value, peer.highest_accepted.value));
   }
   if (known.connected) {
-    // A copy made while the cell was idle reports the same as its original. It can't be told from a
-    // restart whose old link hasn't closed yet, so this refusal doesn't declare the disk lost.
+    // The peer's previous process is still connected. This may be a copy made while the cell was
+    // idle, or a normal restart whose old link hasn't closed yet. The hellos look the same, so
+    // refuse the peer without declaring its disk lost.
     return refuse(
         "another process of node {} is still connected. If it doesn't exit shortly, one of the two "
         "runs on a copy of the data directory, and must be stopped",

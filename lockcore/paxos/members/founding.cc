@@ -144,8 +144,8 @@ bool Founding::is_acceptable(const FoundPropose& proposal) const {
 
 void Founding::store_proposal(FoundPropose proposal, Effects& fx) {
   if (proposal.above) {
-    // The initial state, as of slot 1, stores the starting revision. Members that join later get it
-    // in a snapshot (P6).
+    // The new cell must start above earlier cells' revisions. So the driver stores an initial state
+    // with that revision, as of slot 1. Members that join later get the state in a snapshot (P6).
     fx.found_above = std::move(proposal);
     must_restart_ = true;
     return;
@@ -189,8 +189,9 @@ void Founding::on_commit(const FoundCommit& message) {
   if (message.cell == members_.config().cell) on_founded_peer();
 }
 
-// The sender is a member of the proposed cell, with the incarnation that the proposal names, and is
-// kFounded. So every member has stored the proposal, even if the FoundCommit was lost.
+// A peer has finished bootstrapping the proposed cell, and has the incarnation that the proposal
+// names. That proves that every member has stored the proposal, so this node can finish too, even
+// if the FoundCommit was lost.
 void Founding::on_founded_peer() {
   if (state_ == FoundingState::kProposed) become_founded();
 }
@@ -238,7 +239,8 @@ void Founding::become_founded() {
   base::LogWrite& write = gate_.open();
   write.founding = state_ = FoundingState::kFounded;
   founded_write_ = write.id;
-  // P10: store the peers' marks. From now on, a hello that reports less comes from an old copy.
+  // P10: store the durable state that each peer has reported. A later hello that reports less must
+  // come from an old copy of that peer's data directory.
   for (Peer& peer : members_.peers()) {
     if (!peer.hello) continue;
     peer.raise_mark();

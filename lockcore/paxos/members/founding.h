@@ -7,8 +7,8 @@
 //   kEmpty --FoundPropose--> kProposed --FoundAck from all, FoundCommit--> kFounded
 //
 // The proposal is durable on every voter before any becomes kFounded, and a node promises and
-// accepts nothing until it is kFounded. So a node that restarts with an empty disk never finds all
-// the others empty too, unless all were wiped.
+// accepts nothing until it is kFounded. So a voter that has lost its disk can't bootstrap a second
+// cell: it would need all the others to be empty, which happens only if all were wiped.
 //
 // A node with --join doesn't take part. It waits until a running cell has added it as a learner.
 #pragma once

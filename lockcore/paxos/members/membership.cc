@@ -48,7 +48,8 @@ Membership::Membership(const Options& options, const base::RecoveredLog& recover
     if (Peer* peer = find(mark.node)) peer->mark = peer->stored_mark = mark;
   }
   distrust_new_addresses(recovered.config);
-  // Store the configuration again: an older release's copy may not protect the removed ids.
+  // Store the configuration again. An older release may have stored it without the precaution that
+  // preserves the removed node ids in a downgrade (store/member_notes.h).
   if (base::may_lose_removed_ids(config_)) stored_version_ = {};
 }
 
@@ -78,9 +79,9 @@ void Membership::set_config(base::Config config) {
   distrust_new_addresses(before);
 }
 
-// Keeps answered_at() from returning an address that only a configuration change claims, and at
-// which the member has never responded. The result is stored in log.db with the configuration.
-// After a restart before that write, it is derived again from log.db's previous configuration.
+// Keeps answered_at() from returning an address that a membership change has introduced, until the
+// member has responded there. The adjusted peer marks are stored in log.db with the configuration.
+// If the node restarts before that write, it derives them again from log.db's older configuration.
 void Membership::distrust_new_addresses(const base::Config& before) {
   if (config_.version <= base::ConfigVersion{1}) return;
   for (Peer& peer : peers_) {

@@ -38,14 +38,14 @@ class Membership {
   void set_config(base::Config config);
   // The Reconfigure at `slot` has been applied, and the state machine is now at `version`.
   void on_applied(base::Slot slot, base::ConfigVersion version);
-  // The slot of the last applied Reconfigure, or the recorded slot if none was since startup.
+  // The slot of the last applied Reconfigure. Until one is applied, the recorded slot at startup.
   base::Slot changed_at() const { return changed_at_; }
   // P9: whether config() is the configuration of the first slot that isn't known to be chosen. This
   // is false while a chosen Reconfigure has yet to be applied.
   bool is_current(const Log& log) const;
-  // Puts the configuration into this turn's write.
   void store_config(WriteGate& gate);
-  // Stores a changed configuration only once it is recorded, so log.db isn't ahead of state.db.
+  // Stores a changed configuration in log.db, but only once state.db has it, so that log.db's copy
+  // is never the newer one.
   void store_recorded_config(base::Slot recorded, WriteGate& gate);
   // M2: whether the cell uses a feature level that this build doesn't know. If so, the process must
   // exit before it applies a command of that level.
@@ -63,8 +63,8 @@ class Membership {
   // member it defaults to its bootstrap address. Empty: it has never responded (succession.h).
   std::string answered_at(base::NodeId peer) const;
   uint64_t peers_version() const { return peers_version_; }  // changes with the set of peers
-  // Whether the leader can count on this peer's vote. A response alone isn't enough: if a node that
-  // is repairing its data became the second voter, no election could succeed.
+  // Whether the leader can count on this peer's vote. A peer that responds may still be repairing
+  // its data, and so not vote. If it became the second of two voters, no election could succeed.
   Presence presence(base::NodeId peer, base::Instant now) const;
 
  private:

@@ -47,11 +47,10 @@ struct Peer {
   // When a large message to or from the peer last made progress (slow_link.h).
   base::Instant busy_at = base::kNever;
 
-  // The highest slot that the peer is known to have written. A node doesn't vote for slots that it
-  // fetches, and a learner fetches all of them, so those count only once they are recorded.
+  // The highest slot that the peer is known to have written. A vote shows that a slot is written,
+  // but fetched slots, which are all that a learner gets, have no vote. They count once recorded.
   base::Slot stored() const { return std::max(accepted, recorded); }
 
-  // Raises `mark` to what `hello` reports.
   void raise_mark() {
     if (hello->start_count > mark.start_count) {
       mark.start_count = hello->start_count;

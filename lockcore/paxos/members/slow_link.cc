@@ -10,7 +10,8 @@ bool AwaitedReply::is_lost(const Peer* from, base::Instant now, Effects& fx) {
   if (now < check_at_) return false;
   if (is_overtaken_ || from == nullptr || !from->connected) return true;
   if (HF_MUTANT(repeats_on_living_link)) return true;
-  // Even an overtaken reply gets one more heartbeat: it may be waiting for the peer's disk.
+  // Once the peer has replied to a later ClockQuery, the awaited reply is probably lost. Still wait
+  // one more heartbeat interval, because that reply may be waiting for the peer's disk.
   is_overtaken_ = from->echoed >= due_;
   check_at_ = now + heartbeat_;
   if (!is_overtaken_) fx.send(from->id, ClockQuery{now});

@@ -23,9 +23,9 @@ bool is_related(const base::Config& ours, const Hello& peer) {
          });
 }
 
-// Whether `peer` has replaced `member`: it has the member's data directory or last known address.
-// Counter-example to trusting the configured address: a test restore runs on a spare machine, which
-// the operator names in `member add` or `member update`. Every node would connect to it, and exit.
+// Whether `peer` has replaced `member`: it has the member's data directory, or the address at which
+// the member last responded. The configured address isn't enough: if an operator names the machine
+// of a test restore in `member add` or `member update`, every node would connect to it, and exit.
 bool has_replaced_member(const Membership& members, const base::Member& member, const Hello& peer) {
   if (HF_MUTANT(any_address_ends_a_cell)) return true;
   if (member.incarnation && member.incarnation == peer.incarnation) return true;  // force-new-cell
@@ -38,7 +38,8 @@ std::optional<std::string> check_succession(const Membership& members, base::Nod
                                             const Hello& peer) {
   const base::Config& ours = members.config();
   if (peer.founding != base::FoundingState::kFounded || peer.cell == ours.cell) return std::nullopt;
-  // An older release reports its revision even before its cell has had a leader (Node::hello).
+  // A cell that has never had a leader is not a successor. Check that here, because an older
+  // release reports its revision even before its first election (Node::hello).
   const bool never_voted = !peer.promised && peer.config_version.value == 1;
   if (never_voted && !HF_MUTANT(heir_before_it_led)) return std::nullopt;
   const base::Member* dialled = ours.find(member);
