@@ -35,10 +35,13 @@ enum class ClockVerdict : uint8_t {
 // What one node has last reported about its disk (watch/space_watch.h).
 enum class DiskSpace : uint8_t { kUnknown, kEnough, kShort };
 
-// Whether a quorum of nodes has disk space for more data (watch/space_watch.h).
+// The leader's decision on whether the disks have space for more data (watch/space_watch.h).
 struct DiskRoom {
-  std::vector<base::NodeId> without;  // the nodes with nearly full disks; empty: a quorum has space
-  bool is_undecided = false;          // a node with free space may be about to take over
+  // The nodes whose nearly full disks prevent adding data. Empty: data may be added.
+  std::vector<base::NodeId> without;
+  // The leader's own disk is nearly full, but it may soon transfer leadership to a node with free
+  // space. Clients then get a retryable error.
+  bool is_undecided = false;
 };
 
 }  // namespace holdfast::paxos
