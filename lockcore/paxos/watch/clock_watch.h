@@ -15,10 +15,10 @@
 // overlaps the accusing one, and the bounds never prove that two good clocks differ. Nor can all
 // nodes be odd at once, because the agreeing majority isn't.
 //
-// An odd leader hands over to a node of that majority. An odd follower neither starts an election
-// nor takes over. But it does if the cell has had no leader for a long time, and an odd leader
-// stays if no node takes over: an unavailable cell is worse than leases that expire early, which
-// tokens guard against. The verdict affects nothing else.
+// An odd leader hands over to a node of that majority, and an odd follower neither starts an
+// election nor accepts a handover. But an odd node does lead if no other node takes over, or if the
+// cell has had no leader for a long time: an unavailable cell is worse than leases that expire
+// early, which tokens guard against. The verdict affects nothing else.
 #pragma once
 
 #include <deque>

@@ -2,9 +2,9 @@
 // data, so equal disks fill up together, and a failed write terminates a node (P11).
 //
 // Each node reports its disk's state in its ClockReply. The leader admits commands that add data
-// only while a quorum has space. If its own disk becomes short, it queries the others immediately.
-// If a majority has space without it, it hands over, because the cell can tolerate losing that one
-// node. Otherwise nothing may be added.
+// only while a quorum that includes itself has space. If its own disk becomes short, it queries the
+// others immediately. If they form a majority with space, it hands over leadership, because the
+// cell can tolerate losing one node. Otherwise no data may be added.
 #pragma once
 
 #include <cstddef>

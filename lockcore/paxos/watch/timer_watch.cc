@@ -10,7 +10,8 @@ namespace {
 
 // A node's own election timeout is at least this many of its heartbeats.
 constexpr int64_t kSilentHeartbeats = 4;
-// A follower waits one to two election timeouts, so above this ratio one node always probes first.
+// The largest ratio between two nodes' election timeouts that causes no warning. A follower waits
+// one to two timeouts, so with a larger ratio the same node would always start the election.
 constexpr int64_t kElectionSpread = 2;
 
 std::string timers_text(base::NodeId node, base::Duration heartbeat, base::Duration election) {

@@ -1,9 +1,9 @@
 // WallClocks: warns about wall clocks that differ from this node's by more than a second.
 //
 // No decision depends on the wall clock. But the timestamps of the history, grants and waits come
-// from the node that led at the time, so people who compare them should know about a difference.
-// The peer reads the wall clock for its ClockReply between two known moments (clock_watch.h), so a
-// slow network causes no false warning.
+// from the node that led at the time, so people who compare them should know about a difference. A
+// peer's reading is compared with the whole interval from sending the ClockQuery to receiving the
+// reply, so a slow network causes no false warning.
 #pragma once
 
 #include <cstdint>
