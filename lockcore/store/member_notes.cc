@@ -99,7 +99,8 @@ base::ConfigVersion put_config_version(Connection& db, const base::Config& confi
   return {config.version.value - 1};
 }
 
-// A cell's versions only grow, so a stale note can't match a configuration that was stored later.
+// The row in table `config` applies only if its version is one above that in table `meta`. Versions
+// only grow, so a row that is left over from an earlier configuration never matches.
 base::ConfigVersion read_config_version(Connection& db, const base::Config& config) {
   for (const ConfigVersionRow& row : read_notes<ConfigVersionRow>(db)) {
     if (row.cell == config.cell && row.version == config.version.next()) return row.version;

@@ -1,5 +1,5 @@
-// Tables about the members that were added to log.db after its first format. Older releases ignore
-// them. Each is created when first needed. All functions run in the caller's transaction.
+// Optional tables in log.db that hold extra facts about the cell's members. Older releases ignore
+// these tables. Each is created on first use. All functions run in the caller's transaction.
 #pragma once
 
 #include <vector>
@@ -15,9 +15,10 @@ void put_answered_at(Connection& db, const base::PeerMark& peer);
 void read_answered_at(Connection& db, std::vector<base::PeerMark>& peers);
 void forget_answered_at(Connection& db);
 
-// The first release prefers log.db's configuration to a recorded one of the same version. log.db's
-// copy has no removed ids, so that release would lose them at its next change. While a rollback to
-// it is possible, table `meta` therefore holds the previous version, and `config` the real one.
+// The first release prefers log.db's configuration to state.db's if their versions are equal. But
+// log.db's copy lacks the ids of removed nodes, so that release would forget them. While a
+// downgrade to it is possible, log.db's table `meta` therefore holds a version that is one too low,
+// and its table `config` holds the real version.
 //
 // Returns the version for table `meta`.
 base::ConfigVersion put_config_version(Connection& db, const base::Config& config);

@@ -71,8 +71,9 @@ void lower_table(Connection& db, base::FeatureLevel level) {
   });
 }
 
-// Gives ticket clients low ids, because older releases expect a client's id to be at most the
-// revision. Each registration consumed a revision, so enough low ids are free.
+// Renumbers the clients that registered with a ticket, whose ids are large and random. Older
+// releases expect a client's id to be at most the revision. Each registration consumed a revision,
+// so enough low ids are free.
 void renumber_tickets(Connection& db) {
   std::vector<base::ClientRow> clients;
   for_each_row<base::ClientRow>(db, [&](base::ClientRow& row) { clients.push_back(row); });

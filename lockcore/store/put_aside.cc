@@ -120,7 +120,8 @@ base::Revision finish_putting_aside(const std::string& dir, FileSystem& files) {
   const std::optional<Note> note = read_note(dir, files);
   if (!note) return {};
   const std::string folder = dir + "/" + note->folder;
-  // If nothing was moved yet, leave the files: an older build may have used the cell since then.
+  // Resume the move only if it had begun. If no file was moved, an older build may have served from
+  // the files since then, and issued revisions above the one in the note.
   const bool has_begun =
       has_folder(dir, note->folder, files) && !files_of_cell(folder, files).empty();
   if (has_begun && !files.exists(folder + "/" + kLog)) move_files(dir, note->folder, files);

@@ -12,8 +12,8 @@ namespace {
 
 constexpr uint64_t kMostBytes = 16 * 1024 * 1024;
 constexpr uint64_t kPartOfDisk = 8;
-// Free space in multiples of the reserve, including the reserve itself. The reserve file is deleted
-// below kShort, and recreated at kEnough.
+// Thresholds for the free space, in multiples of the reserve's size, with the reserve file counted
+// as free. The file is deleted below kShort, and recreated at kEnough.
 constexpr uint64_t kShort = 2;
 constexpr uint64_t kEnough = 3;
 // The disk is low if its free space is less than kLow reserves, a tenth of the disk (at most
@@ -23,17 +23,18 @@ constexpr uint64_t kLowPart = 10;
 constexpr uint64_t kLowBytes = 1024 * 1024 * 1024;
 // The minimum of low_mark(). With less, a few large values could fill the disk without a warning.
 constexpr uint64_t kLeastRoom = 16 * 1024 * 1024;
-// A snapshot's WAL counts as at most a quarter of the disk, or a small disk would always be low.
+// The space allowed for the WAL during a snapshot is capped at a quarter of the disk. Otherwise a
+// small disk would count as low even when empty.
 constexpr uint64_t kSnapshotWalPart = 4;
-// Bytes of rows per byte of commands. A value is stored in its key's row and in its event, and half
-// a copy more covers the other columns. In the worst case, a value of just over 1 kB takes a 4 kB
-// page. That case is assumed until a write has been measured.
+// Estimates of how many bytes state.db writes per byte of commands. At least 2.5: a value is stored
+// in its key's row and in its event, and the other columns add half as much. Until a write has been
+// measured, assume the bad case in which each value of just over 1 kB takes a 4 kB page.
 constexpr double kLeastCopies = 2.5;
 constexpr double kFirstCopies = 6;
 constexpr double kMostCopies = 16;
 // The smallest write that is measured. Smaller ones are dominated by page overhead.
 constexpr uint64_t kMeasuredBytes = 256 * 1024;
-// How much more a busy cell may propose before the leader hears that the disks are nearly full.
+// The bytes that a busy cell may still propose before the leader hears that a disk is nearly full.
 constexpr uint64_t kBytesUnderWay = 2 * base::kMaxBytesInFlight;
 // accept() checks the disk at most once per kBetweenLooks, and only within kFarFromFull of full.
 constexpr auto kBetweenLooks = std::chrono::milliseconds(5);
@@ -86,7 +87,8 @@ bool SpaceReserve::judge(const Room& room) {
   space_.size = room.size;
   space_.available = room.free;
   space_.history = now.record.history;
-  // Cap the reserve: a file that was created on a larger disk must not hide that this one is full.
+  // Count at most `reserve` bytes of the reserve file as free. A larger file, which was created on
+  // a larger disk, would hide that this disk is full.
   space_.free = room.free + std::min(kept_, reserve);
   space_.is_low = space_.free < low_mark(room.size, now.record.bytes, space_.is_low);
   // Free pages can hold new rows, but not the WALs or the log, which need real free space.

@@ -12,7 +12,6 @@
 
 namespace holdfast::store {
 
-// A page's number and checksum.
 struct PageSum {
   uint64_t page = 0;  // from 1; 0: none
   uint64_t sum = 0;
