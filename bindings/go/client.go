@@ -51,7 +51,7 @@ func (c *Client) Lock(ctx context.Context, name string, opts ...Option) (*Grant,
 	return c.lock(ctx, name, true, opts)
 }
 
-// TryLock is like [Client.Lock], but returns [ErrLocked] instead of waiting if the lock is held.
+// TryLock is like [Client.Lock], but returns [ErrLocked] instead of waiting.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...Option) (*Grant, error) {
 	return c.lock(ctx, name, false, opts)
 }

@@ -34,7 +34,7 @@ type Config struct {
 	// TLS, if set, is used instead of CACert, Cert and Key.
 	TLS *tls.Config
 
-	// Logf receives warnings about overdue renewals, lost locks, observers without a response and
+	// Logf receives warnings, such as those about overdue renewals, lost locks, failed campaigns and
 	// suspicious settings. The default is log.Printf. Locks are unaffected if it blocks or panics.
 	Logf func(format string, args ...any)
 }

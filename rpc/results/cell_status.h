@@ -64,7 +64,7 @@ struct NodeReport {
   uint64_t news = 0;  // changes when the node's leader does; 0: an older node, without long polls
   std::vector<uint64_t> heard = {};                       // members that responded to it recently
   std::optional<std::vector<NodeFinding>> findings = {};  // nullopt: an older release
-  // A registration ticket, if the client asked for one (see Ticket in the schema); otherwise 0.
+  // A registration ticket (see Ticket in the schema), if this node has issued one; otherwise 0.
   uint64_t ticket = 0;
   uint64_t ticket_kept_until_ms = 0;
 };

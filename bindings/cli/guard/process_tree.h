@@ -82,7 +82,8 @@ class ProcessTree {
   bool pause(int64_t deadline);
   // After pause(): whether every member is still stopped. It doesn't scan all of /proc.
   bool stands_still() const;
-  // Continues the paused members, and returns them, children first.
+  // Continues the paused members, except those below a nested run, which continues its own.
+  // Returns the members that it has continued, children first.
   std::vector<ProcessInfo> resume();
   // Like kill(Reach::all), but ensures that no stopped member runs again before it dies.
   void kill_paused();

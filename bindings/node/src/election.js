@@ -1,4 +1,4 @@
-// Reads and observes the leader of an election, which needs no session.
+// Reads and observes the leader of an election. Neither operation needs a session.
 "use strict";
 
 const { Buffer } = require("node:buffer");

@@ -30,7 +30,8 @@ function checkOpening(cell, answer) {
 }
 
 /**
- * Fails for any rejection except leaseNotFound, since a retry elsewhere may succeed.
+ * Fails for any rejection except leaseNotFound: a retry may succeed at another node, or with a
+ * renewed certificate.
  * @param {Answer} answer
  */
 const checkRenewal = ({ error }) => (hasCode(error, "leaseNotFound") ? undefined : error);

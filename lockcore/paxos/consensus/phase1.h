@@ -67,7 +67,7 @@ class Phase1 {
   base::WriteId own_promise_;
   bool has_sent_prepares_ = false;
   base::Instant remind_at_;
-  std::map<base::NodeId, Question> questions_;  // one for each voter whose promise is incomplete
+  std::map<base::NodeId, Question> questions_;  // by voter, until its promise is complete
   std::vector<Answer> answers_;
   EntriesBySlot values_;  // per slot, the reported entry with the highest ballot
 };

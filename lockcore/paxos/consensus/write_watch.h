@@ -32,7 +32,7 @@ class WriteWatch {
   explicit WriteWatch(base::NodeId self) : self_(self) {}
 
   void note(base::NodeId member, Sample sample, base::Instant now);
-  // Call this for an unreachable member, whose lack of progress says nothing about its disk.
+  // For a member that is unreachable or mending: its lack of progress says nothing about its disk.
   void forget(base::NodeId member) { progress_.erase(member); }
   bool is_stalled(base::NodeId member, Sample sample, base::Instant now) const;
 

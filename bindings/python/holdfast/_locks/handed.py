@@ -94,7 +94,7 @@ def _others(own: list[object]) -> Iterator[object]:
 
 
 def _variables(frame: FrameType | None) -> Iterator[object]:
-    """Yields the local variables of this frame and its callers, and the globals that they use."""
+    """Yields the application's variables that this frame and its callers use, including globals."""
     while frame is not None:
         if not frame.f_globals.get("__name__", "").startswith("holdfast."):
             if frame.f_locals is not frame.f_globals:
