@@ -21,22 +21,22 @@ using rpc::severity::kCritical;
 using rpc::severity::kNote;
 using rpc::severity::kWarning;
 
-// A node asks each peer once per election timeout. The gap between the two limits keeps a node that
-// has just stopped from being heard by one peer and missed by another.
+// A node queries each peer once per election timeout. The gap between these two limits ensures that
+// a node that has just stopped doesn't count as up on one peer and as down on another.
 constexpr int64_t kHeardWithinElections = 2;
 constexpr int64_t kLinkDownElections = 4;
-// Timers may be much shorter than the pauses of a busy machine.
+// The minimum duration of a reported fault. A busy machine can pause for longer than the timeouts.
 constexpr auto kLeastTrouble = base::Duration::from_ms(3'000);
-// A node lags so much later than its link is down. So a node that has stopped doesn't seem to lag.
+// Lag is reported this much later than a failed link, so that a stopped node doesn't seem to lag.
 constexpr auto kLagBeyondLinkDown = base::Duration::from_ms(1'000);
-// A link that has failed so often counts as down until it has held for a while.
+// After this many outages, a link counts as down until it has stayed up for kSteadyLink.
 constexpr size_t kTooManyOutages = 3;
 constexpr auto kSteadyLink = base::Duration::from_ms(20'000);
-// From `member add` to the new node's start.
+// The time allowed between `member add` and the start of the new node.
 constexpr auto kTimeToJoin = base::Duration::from_ms(600'000);
-// A disk that usually takes so long makes a slow leader.
+// A disk whose typical write takes this long is reported as slow.
 constexpr auto kSlowWrite = base::Duration::from_ms(50);
-// Nobody waits for state.db, and a write to it may be large.
+// A write to state.db gets this long, because it may be large, and grants don't wait for it.
 constexpr auto kStalledRecord = base::Duration::from_ms(10'000);
 constexpr size_t kTooManyCrashes = 3;
 
@@ -48,13 +48,13 @@ class Verdicts {
  public:
   explicit Verdicts(base::NodeId self) : self_(self) {}
 
-  // A fault that no single node is known to have.
+  // Reports a fault that can't be attributed to a single node.
   Verdict& of_cell(const FindingKind& kind, std::string message, std::string advice) {
     if (message.ends_with(rpc::kBanRefusal)) advice = rpc::kBannedNodeAdvice;
     return all.emplace_back(
         Verdict{&kind, {kind.code, kind.severity, 0, std::move(message), std::move(advice)}});
   }
-  // `text` follows this node's name.
+  // Reports a fault of this node. The message is the node's name followed by `text`.
   void of_node(const FindingKind& kind, std::string_view text, std::string advice) {
     of_member(self_, kind, text, std::move(advice));
   }
@@ -88,7 +88,7 @@ bool keeps_failing(const LinkFacts& link) {
   return link.outages >= kTooManyOutages && link.up_for < kSteadyLink;
 }
 
-// While its link is down, a member lags only if it did when it last answered.
+// While its link is down, a member counts as lagging only if it lagged at its last response.
 bool lags(const Facts& facts, const LinkFacts& link) {
   const base::Duration excused = is_down(facts, link) ? link.silent_for : base::Duration{};
   return link.behind_for - excused > longest_lag(facts);
@@ -100,7 +100,7 @@ bool has_other_voters(const Facts& facts) {
 
 bool is_disk_stalled(const Facts& facts) {
   const DiskFacts& disk = facts.disk;
-  // On a slow disk, each write that queues behind another may outlast the replica's patience.
+  // On a slow disk, any write that queues behind another may exceed the replica's stall timeout.
   const bool is_only_slow = disk.usual_write >= kSlowWrite && disk.writing_for <= kLeastTrouble;
   return (disk.is_stalled && !is_only_slow) || disk.recording_for > kStalledRecord ||
          disk.probing_for > std::max(facts.election, kLeastTrouble);
@@ -181,7 +181,7 @@ void judge_leader(const Facts& facts, Verdicts& out) {
 constexpr FindingKind kNoRedundancy{.code = "no_redundancy", .severity = kWarning};
 
 void judge_members(const Facts& facts, Verdicts& out) {
-  if (!facts.leads_in) return;  // another node may not know the newest members yet
+  if (!facts.leads_in) return;  // a follower may not know the newest members yet
   std::vector<Member> members;
   members.reserve(facts.config.members.size());
   for (const base::Member& member : facts.config.members) {
@@ -216,7 +216,7 @@ void judge_level(const Facts& facts, Verdicts& out) {
 
 constexpr FindingKind kLinkDown{.code = "link_down", .severity = kWarning};
 constexpr FindingKind kNodeRefused{.code = "node_refused", .severity = kWarning};
-// A note, since both addresses may be right. The merge warns if the old one doesn't answer.
+// Only a note, since both addresses may work. cell_status.cc warns if the old one doesn't respond.
 constexpr FindingKind kNodeMoved{.code = "node_moved", .severity = kNote};
 constexpr FindingKind kNotDialled{.code = "not_dialled", .severity = kNote, .fails = "leader"};
 
@@ -230,7 +230,7 @@ void judge_links(const Facts& facts, Verdicts& out) {
                     fmt::format("Register the new address with `lockctl member update {}={}`.",
                                 peer.value, link.moved_to));
     }
-    // Nodes refuse each other for a moment while one joins, or while they found the cell.
+    // Nodes briefly reject each other during a join or a bootstrap, which is not a fault.
     const bool is_silent = is_down(facts, link);
     if (is_silent && !link.view.refusal.empty()) {
       out.of_member(peer, kNodeRefused, "is away: refused: " + link.view.refusal,
@@ -260,7 +260,7 @@ void judge_links(const Facts& facts, Verdicts& out) {
 
 constexpr FindingKind kLagging{
     .code = "lagging", .severity = kWarning, .fails = "caught up", .costs_vote = true};
-// The leader is only the witness, and stays ready.
+// The leader reports this about another member, so its own readiness is unaffected.
 constexpr FindingKind kMemberLagging{.code = "lagging", .severity = kWarning};
 
 constexpr const char* kLagAdvice =
@@ -272,7 +272,7 @@ std::string lag_text(uint64_t slots, base::Duration behind_for) {
   return fmt::format("lags by {} log entries ({} s)", slots, whole_seconds(behind_for));
 }
 
-// A node that gets no entries may not know that there are any.
+// The leader reports a member's lag, because a node that receives no entries can't notice it.
 void judge_lag_of_others(const Facts& facts, Verdicts& out) {
   for (const LinkFacts& link : facts.links) {
     if (!lags(facts, link)) continue;
@@ -310,7 +310,7 @@ constexpr FindingKind kDiskUnwritable{.code = "disk_unwritable",
 constexpr FindingKind kDiskSlow{.code = "disk_slow", .severity = kWarning, .field = kInDiskTrouble};
 constexpr FindingKind kDiskTooSlow{
     .code = "disk_slow", .severity = kWarning, .costs_vote = true, .field = kInDiskTrouble};
-// It fails no check. All disks of a cell fill up together, and their nodes still renew leases.
+// The node stays ready: all disks of a cell fill up together, and their nodes still renew leases.
 constexpr FindingKind kDiskNearlyFull{.code = "disk_nearly_full",
                                       .severity = kCritical,
                                       .costs_vote = true,
@@ -344,7 +344,7 @@ void judge_disk(const Facts& facts, Verdicts& out) {
                                ? ""
                                : fmt::format(" ({} MB of {} MB free)", disk.space.free / 1'000'000,
                                              disk.space.size / 1'000'000);
-  // A key's present value is in the history too. Less than a megabyte fills no disk.
+  // The history includes the keys' current values, hence the factor 2. Under 1 MB is negligible.
   const char* const advice =
       disk.space.history > std::max<uint64_t>(2 * facts.counts.key_bytes, 1'000'000)
           ? "Free up space on that disk, or enlarge it. The history uses more space than the keys: "
@@ -361,7 +361,7 @@ void judge_disk(const Facts& facts, Verdicts& out) {
 constexpr FindingKind kLogDamaged{.code = "damage_found", .severity = kWarning};
 constexpr FindingKind kStateDamaged{
     .code = "damage_found", .severity = kCritical, .fails = "whole"};
-// It fails no check: the node still serves, and a probe must not get it restarted.
+// The node stays ready: it still serves, and a probe must not get it restarted.
 constexpr FindingKind kOnlyStateDamaged{.code = "damage_found", .severity = kCritical};
 constexpr FindingKind kMending{
     .code = "mending", .severity = kWarning, .fails = "whole", .costs_vote = true};
@@ -439,7 +439,7 @@ void judge_starts(const Facts& facts, Verdicts& out) {
               "failing liveness probe. This finding clears once those starts are ten minutes old.");
 }
 
-// If such a node took the lead, it would serve no new client.
+// A node at its connection limit would serve no new client if it became the leader.
 constexpr FindingKind kConnectionsFull{
     .code = "connections_full", .severity = kCritical, .costs_vote = true};
 
@@ -461,7 +461,7 @@ constexpr FindingKind kCertificateExpired{
     .code = "certificate_expired", .severity = kCritical, .field = kInAccessWarnings};
 
 void judge_certificate(const Facts& facts, Verdicts& out) {
-  // The reason names files, and anybody may ask for a status.
+  // The finding omits the error, because that names files, and anybody may request a status.
   if (facts.tls.files_are_faulty) {
     out.of_node(kTlsFilesFaulty, "can't use its new TLS files: see its log",
                 "Install a valid certificate, key and CA. Don't restart the node until then: it is "
@@ -488,7 +488,7 @@ constexpr FindingKind kPlainConnections{.code = "plain_connections", .severity =
 void judge_access(const Facts& facts, Verdicts& out) {
   const TlsFacts& tls = facts.tls;
   const bool requires_tls = tls.mode == rpc::TlsMode::kRequired;
-  // Rules need TLS, so a joining node without TLS already knows that its cell has none.
+  // Access rules need TLS, so a joining node without TLS knows that its cell has no rules.
   const bool knows_rules = !facts.is_joining || tls.mode == rpc::TlsMode::kOff;
   const bool may_be_open = tls.listens_beyond_loopback && knows_rules;
   if (may_be_open && !tls.has_rules) {
@@ -550,7 +550,7 @@ size_t may_fail(const Facts& facts, const std::vector<Verdict>& found) {
 std::vector<Verdict> judge(const Facts& facts) {
   Verdicts out(facts.self);
   judge_leader(facts, out);
-  // A node without a leader may be the one that is cut off, so it speaks only for itself.
+  // A node without a leader may itself be cut off, so it reports only its own faults.
   if (facts.has_leader) {
     judge_links(facts, out);
     judge_lag(facts, out);
