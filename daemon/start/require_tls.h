@@ -13,9 +13,9 @@ class TlsStepSkipped : public std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
-// At the first start with tls = required, probes the other nodes, and throws TlsStepSkipped if one
-// responds in plaintext. Later starts skip the check, so that turning TLS off on one node by
-// mistake can't keep the others from starting.
+// With tls = required, probes the other nodes, and throws TlsStepSkipped if one responds in
+// plaintext. Once the check has passed, later starts skip it while tls stays required, so that
+// turning TLS off on one node by mistake can't keep the others from starting.
 void check_others_speak_tls(rpc::EventLoop& loop, const Config& config,
                             const std::vector<rpc::Address>& others);
 

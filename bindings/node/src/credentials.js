@@ -23,7 +23,8 @@ function readFile(path, role) {
   try {
     return readFileSync(path, "utf8");
   } catch (error) {
-    // The path may be key material by mistake, so show it only if it has a file extension.
+    // Don't pass on Node's own error: it quotes the path, which may be a key's text by mistake.
+    // Show the path only if it has a file extension, since Base64 has no dots.
     const shown = /^.{0,200}\.\w{1,8}$/.test(path) ? ` ${path}` : "";
     throw new Error(
       `the ${role}${shown} is neither PEM text nor a readable file: ${Object(error).code}`);

@@ -173,7 +173,8 @@ class Router {
   }
 
   /**
-   * Lets an attempt finish after its request, to keep its connection and any lease that it opens.
+   * Lets an attempt run on although its request has completed or been cancelled. This keeps its
+   * connection reusable, and lets the client close a lease that the attempt opens.
    * @param {Attempt} attempt
    */
   keepDetached(attempt) {

@@ -96,7 +96,7 @@ bool install_snapshot(ReplicaState& s, base::SnapshotId id, const std::string& s
 void on_written(ReplicaState& s, Effects& fx) {
   SnapshotReceiver& snapshot = s.snapshot_receiver;
   if (!snapshot.install_write() || !s.gate.is_durable(snapshot.install_write())) return;
-  // A node this far behind can lead only by accident, and its ballot can't have decided anything.
+  // Any election or leadership of this node is based on the log being replaced, so step down.
   if (!s.roles.is(Role::kFollower))
     s.roles.step_down("a snapshot replaced this node's state", s.now, fx);
   s.log.finish_install(snapshot.slot());

@@ -19,7 +19,7 @@ namespace holdfast::client {
 struct Claimant {
   SessionId session = 0;
   base::AgentId owner;    // the agent's ID in the program
-  base::AgentId at_cell;  // its number at the cell, which never changes; 0: no particular agent
+  base::AgentId at_cell;  // the claim's agent number, kept on handover; 0: no particular agent
 };
 
 class Agents {

@@ -12,7 +12,7 @@ using base::Instant;
 
 namespace {
 
-// Pauses are named as the cause of a late renewal if they total at least the TTL divided by this.
+// Pauses are reported if they total at least the TTL divided by this. Shorter ones cost no lease.
 constexpr int64_t kReportedPauseParts = 4;
 
 }  // namespace

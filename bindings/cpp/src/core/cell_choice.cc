@@ -27,9 +27,9 @@ bool lists_all(const ShownCell& cell, const ShownCell& old) {
                              [&cell](const Member& it) { return cell.lists(it.address); });
 }
 
-// Whether an unreachable node of the client's current cell prevents a switch to `cell`. The current
-// cell may be restarting, paused or partitioned with all its locks intact, so a refused connection
-// proves nothing. `may_disagree`: the node is a configured endpoint that the others don't outvote.
+// Whether a node of the client's current cell, reachable or not, prevents a switch to `cell`. The
+// current cell may be restarting, paused or partitioned with its locks intact, so a refused
+// connection proves nothing. `may_disagree`: the node is a configured endpoint and isn't outvoted.
 bool keeps_client(const CellChoice& choice, const ShownCell& cell, bool may_disagree) {
   if (choice.has_leases) return true;
   return !lists_all(cell, choice.own) && (may_disagree || !descends_from(cell, choice.own));

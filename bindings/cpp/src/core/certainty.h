@@ -1,8 +1,8 @@
 // Certainty: the time until which this client is guaranteed to own a lease or a hold (G4).
 //
 // The core updates it before sending anything that could make the lease or hold end sooner. Any
-// thread may read it or call end(), which is permanent. Passing the time is not permanent: a
-// session that rides out an outage can extend it again.
+// thread may read it or call end(), which is permanent. Expiry is not permanent: if a session
+// rides out an outage, a renewal extends its certainty again.
 #pragma once
 
 #include <algorithm>

@@ -237,8 +237,8 @@ bool Holds::is_sure(const Hold& hold) {
 }
 
 // A hold is in doubt if the lease's loss count has grown since the cell last confirmed the hold.
-// Older cells don't count losses. If such a cell reports fewer holds than were granted before the
-// renewal was sent, all of those holds are in doubt.
+// Older cells don't count losses. If such a cell reports fewer holds than the client still has from
+// before the renewal was sent, all of those holds are in doubt.
 std::vector<Doubt> Holds::doubts(SessionId session, const HoldCounts& counts, Instant sent) const {
   const auto kept = holds_.find(session);
   if (kept == holds_.end() || HF_MUTANT(force_unnoticed)) return {};

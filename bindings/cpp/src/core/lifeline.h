@@ -28,7 +28,7 @@ class Lifeline {
   // The connection for renewals: the lifeline if it's ready, else the presumed leader's. 0: none.
   ConnectionId route() const { return is_ready_ ? connection_ : router_.presumed_leader(); }
   ConnectionId kept() const { return kept_; }
-  // Whether the lifeline is ready, but a response is more than `patience` plus a round trip late.
+  // Whether the lifeline is ready, but has awaited a response for `patience` plus a round trip.
   bool is_late(base::Duration patience, base::Instant now) const;
 
   void on_bulk(base::Instant now) { wanted_until_ = now + kLifelineLinger; }
@@ -38,7 +38,7 @@ class Lifeline {
   // If the kept (overdue) connection responds, on_heard() makes it the lifeline again.
   void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
   void close_kept(ConnectionId connection, Effects& fx);
-
+  // The next five functions are only for events on the lifeline's own connection.
   void on_connected(base::Instant now);  // the core then requests the node's status
   void on_progress(base::Instant now) { patience_.on_heard(now); }
   void on_answer(base::Duration took, base::Instant now);

@@ -29,8 +29,8 @@ class Numbers {
   void set_client(base::ClientId client, uint64_t kept_until_ms = 0);
 
   void give(locks::OpId& id);
-  // Marks the number as answered, so that a later command acknowledges it. `heard`: the cell has
-  // applied the command, and so has received the acknowledgements that it carried.
+  // Marks the number as answered or abandoned, so that a later command acknowledges it. `heard`:
+  // the cell has applied the command, and so has received the acknowledgements that it carried.
   void settle(const locks::OpId& id, bool heard);
   void drop(locks::OpId& id);  // clears a number that the cell has no record of
 

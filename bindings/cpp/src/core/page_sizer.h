@@ -25,7 +25,7 @@
 namespace holdfast::client {
 
 constexpr base::Duration kPageTime = base::Duration::from_ms(250);
-// TCP's slow start needs fewer round trips for a page, so latency isn't mistaken for low bandwidth.
+// More round trips than TCP's slow start needs for a page, so latency isn't taken for a slow link.
 constexpr int64_t kPageRoundTrips = 4;
 constexpr size_t kMaxPageGrowth = 8;
 constexpr size_t kMinPageBytes = 4096;

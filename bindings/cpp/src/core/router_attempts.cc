@@ -29,8 +29,8 @@ bool Router::may_be_balancer(uint32_t index) const {
   return cell_.id == 0 ? configured_ == 1 : cell_.members.size() > 1 && !cell_.lists(address);
 }
 
-// Closed attempts count toward the limit too. Otherwise new attempts would keep replacing each
-// other, and none of them would get a full timeout.
+// The attempts that close_surplus_connects() has closed count toward the limit too. Otherwise new
+// attempts would keep replacing each other, and the newest would never get a full timeout.
 bool Router::may_add_attempt(uint32_t index) const {
   return set_aside_.count(index) + closed_connects_.count(index) + 1 < kMaxAttempts;
 }

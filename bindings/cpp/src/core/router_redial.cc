@@ -87,7 +87,7 @@ void Router::close_replaced(Effects& fx) {
   for (auto next = kept_.begin(); next != kept_.end();) {
     const auto& [index, kept] = *next++;
     const Node& node = nodes_[index];
-    // Behind a load balancer the new connection may reach a follower instead of the leader.
+    // Keep the leader's old connection if a load balancer has routed the new one to another node.
     const bool is_replaced = node.is_shown() && (index != doubted_ || node.id == kept.id);
     if (is_replaced) close_kept(kept.connection, fx);
   }

@@ -247,7 +247,7 @@ bool Router::choose_cell(bool has_leases, Duration call_timeout, const Load& loa
     choose_again_at_ = std::min(choose_again_at_, verdict.until);
     if (objection_.empty()) objection_ = std::move(verdict.objection);
     if (!node.is_eligible || !node.claims_lead) continue;
-    // Ballots of different cells are not comparable.
+    // Ignore the old cell's ballot, because it says nothing about the ballots of another cell.
     if (HF_MUTANT(old_cells_ballots) && node.cell.ballot < cell_.ballot) continue;
     if (best == kNoNode || node.cell.ballot > nodes_[best].cell.ballot) best = i;
   }

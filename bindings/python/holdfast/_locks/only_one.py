@@ -125,8 +125,9 @@ def _guard_awaited(function: Callable[..., Any], name: str, wait: float | None,
 
 
 def _is_short(wait: float | None, cell: Cell) -> bool:
-    """Whether `wait` is shorter than the connection's timeout. The call then starts with a
-    non-blocking acquire, which gives an unresponsive cell that whole timeout."""
+    """Whether `wait` is positive but shorter than the connection's timeout. A blocking acquire
+    would then give up on a slow cell after only `wait`, even if the lock is free. So the call
+    starts with a non-blocking acquire, which waits the whole timeout for a response."""
     _, timeout_ms, *_ = cell._settings
     return wait is not None and 0 < wait * 1e3 < timeout_ms
 

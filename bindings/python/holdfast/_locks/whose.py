@@ -233,8 +233,8 @@ class Claims(Generic[C]):
     # -- events ------------------------------------------------------------------------------------
 
     def on_waiting(self, asker: Agent | None) -> None:
-        """Records the asking task's acquire as failed until it is granted, because the task may
-        stop waiting for the helper that runs the acquire."""
+        """Records the asking task's acquire as failed until it is granted. The task may give up
+        on the helper that runs the acquire, and that helper may keep waiting or never start."""
         if asker is not None and asker.is_task and not self._asked_by(asker):
             self._note(asker, _Past(None))
 

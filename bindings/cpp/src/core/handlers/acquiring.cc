@@ -21,7 +21,7 @@ void set_timeout(CoreState& s, Op& op, const std::optional<base::Duration>& time
   if (op.wait && timeout) {
     if (timeout->ns < base::kNever.ns - s.now.ns) s.calls.set_deadline(op, s.now + *timeout);
   } else if (!op.wait || op.session == 0) {
-    // An outage ends a session's waits, but not a bare lease's. So those time out unless sent.
+    // A lost session ends its waits. Bare leases aren't tracked, so their unsent waits time out.
     s.calls.set_deadline(op, s.timeout());
     op.deadline_until_sent = op.wait;
   }
@@ -289,7 +289,7 @@ void on_cancel_answer(CoreState& s, Op& cancel, locks::Answer& answer, Effects& 
 }
 
 // The caller must wait until all locks of the late grant are released, so move it to a release that
-// is still pending. Releases can finish in any order, because the cell may make one retry.
+// is still pending. Releases can finish in any order, since a limit may force one to be retried.
 void on_given_back(CoreState& s, Op& op, Effects& fx) {
   s.calls.for_each([&](Op& other) {
     if (op.ref == 0 || &other == &op || other.kind != OpKind::kRelease) return;

@@ -1,7 +1,7 @@
 // Acquires and conversions: sending the request, handling the grant, and cancelling.
 //
-// The cell may grant a wait at any moment. So a cancelled wait returns NotAcquired only after the
-// cell has responded to a CancelWait, and any late grant has been released (G7).
+// The cell may grant a wait at any moment. So a wait that times out after it was sent returns
+// NotAcquired only once the cell has responded to a CancelWait and any late grant is released (G7).
 #pragma once
 
 #include "bindings/cpp/src/core/handlers/core_state.h"

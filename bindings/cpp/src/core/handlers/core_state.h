@@ -45,7 +45,7 @@ struct CoreState {
     bool is_over = false;
   } stop;
 
-  base::Instant timeout() const { return now + options.request_timeout; }  // a call's deadline
+  base::Instant timeout() const { return now + options.request_timeout; }  // the default deadline
   // Appends each endpoint and its error to the message of a call that has timed out.
   std::string with_outage(const std::string& message) const;
   // Returns the session if it is alive. Otherwise fails the call with lease_lost, and returns null.

@@ -18,9 +18,9 @@ Failure out_of_time(const CoreState& s, const Op& op) {
   if (auto refusal = s.router.refusal(); refusal && !may_happen) return std::move(*refusal);
   std::string unknown = may_happen ? "; the outcome is unknown" : "";
   if (may_happen && is_admin) unknown += ": the change may still take effect";
-  // If a leader is known, the error names it, even for an unsent op, which is then queued behind an
-  // unanswered one. During a large transfer, an unresponsive leader is more likely slow than dead,
-  // so it still counts as the leader until its connection is overdue.
+  // If an op is unsent although a leader is known, it is queued behind an unanswered one, so the
+  // error names that leader. During a large transfer, an unresponsive leader is more likely slow
+  // than dead, so it still counts as the leader until its connection is overdue.
   const KnownNode* node = s.router.presumed_node();
   const bool is_in_time = node != nullptr && s.router.node_of(node->connection).has_value();
   const bool is_transfer =

@@ -10,7 +10,7 @@ namespace holdfast::client::renewing {
 
 namespace {
 
-// The router checks on the leader if a renewal is unanswered for the TTL divided by this.
+// An unanswered renewal makes the router ping after the TTL divided by this, or at most kPatience.
 constexpr int64_t kPatienceParts = 8;
 constexpr base::Duration kMinPatience = base::Duration::from_ms(50);
 

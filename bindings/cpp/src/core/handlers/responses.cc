@@ -51,7 +51,7 @@ void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (op.kind == OpKind::kRenew && op.ref == 0) {
     renewing::on_unanswered(s, op, s.now + kRefusedPause);
   }
-  // A grant that may not be checked can never be returned. Cancel its acquire to release its locks.
+  // Every further check of the grant would be denied too, so cancel the acquire to free its locks.
   if (const GrantCheck* check = op.find<GrantCheck>();
       check && why.code == Code::permission_denied) {
     Op* acquire = s.calls.find(check->acquire);
@@ -71,7 +71,7 @@ void doubt_wait(CoreState& s, Op& op, const Failure& why) {
   if (!op.is_given_up()) acquiring::give_up(s, op, {why, /*is_wanted=*/true});
 }
 
-// If the access rules deny registration, the unsent calls that need a client ID fail too.
+// If the access rules deny registration, unsent mutations fail too, unless is_owed() applies.
 void on_register_refused(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   if (error.code != ErrorCode::kPermissionDenied) return s.outbox.pause(op, s.now);
   bool is_needed = false;

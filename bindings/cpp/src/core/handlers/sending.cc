@@ -202,7 +202,7 @@ void on_turned_away(CoreState& s, ConnectionId connection, const Failure& why, E
   s.router.on_turned_away(connection, why, s.now);
   if (s.lifeline.is(connection)) s.lifeline.on_disconnected(s.now);
   leave_connection(s, connection, fx);
-  if (s.router.presumed_leader() == 0) fail_if_refused(s, fx);  // a leader may still respond
+  if (s.router.presumed_leader() == 0) fail_if_refused(s, fx);  // else that leader may yet respond
 }
 
 }  // namespace holdfast::client::sending

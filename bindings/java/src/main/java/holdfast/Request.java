@@ -30,7 +30,10 @@ final class Request {
   /** Whether to ask an address for its cell ID if its response has no Holdfast-Cell header. */
   boolean needsOrigin;
 
-  /** True for the first request of an acquire or release, which may be hinted and batched. */
+  /**
+   * True for the first request of an acquire or release. Its first attempt may be batched with
+   * others, and may go directly to the leader that a Holdfast-Leader header has named.
+   */
   boolean beginsChange;
 
   /** Receives the discarded responses. It is set only for a request that opens a session. */

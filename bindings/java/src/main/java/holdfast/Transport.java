@@ -53,7 +53,8 @@ final class Transport {
   private final NamedContext named; // null unless certificates are checked against a host name
   private final HttpClient http;
   private final Thread selector;
-  private final Map<String, Integer> idle = new HashMap<>(); // idle connections, estimated
+  // The number of idle connections to each address. Some of them may have been closed since.
+  private final Map<String, Integer> idle = new HashMap<>();
   private int underWay;
   private int threads;
   private boolean isRetired;
