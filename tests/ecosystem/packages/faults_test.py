@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import os
 import pathlib
+import queue
 import signal
 import struct
 import threading
@@ -141,21 +142,21 @@ def seconds_with_work_to_do(*pids):
 def test_a_short_ttl_retries_early_behind_a_load_balancer(start, gateway, name):
     """The load balancer may have chosen a frozen node. A retry is due after 0.1 s, not 0.5 s. Only
     the time in which client and gateway both slept counts, so a busy machine doesn't add to it."""
-    client, arrivals = start(gateway.address), []
+    client, arrivals = start(gateway.address), queue.SimpleQueue()
     client.hold(name, ttl=600_000).release().ok()
 
     def rule(step, forward):
         if step != "open":
             return forward()
-        arrivals.append(time.monotonic())
+        arrivals.put(time.monotonic())
         return gateway.hang()
     gateway.rule = rule
     before = seconds_with_work_to_do(client.process.pid, os.getpid())
     began = time.monotonic()
     client.lock(name, ttl=2000)
-    wait_for(lambda: len(arrivals) >= 2, "a retry", 60)
+    _, retried_at = arrivals.get(timeout=60), arrivals.get(timeout=60)  # polling would be work
     busy_s = (seconds_with_work_to_do(client.process.pid, os.getpid()) - before).total()
-    assert arrivals[1] - began - busy_s < 0.35
+    assert retried_at - began - busy_s < 0.35
 
 
 def test_lost_answers_take_effect_once(start, gateway, api, name):
