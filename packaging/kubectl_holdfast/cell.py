@@ -180,6 +180,14 @@ class Cell:
         return bool(own and own.leader and own.cell == view.cell and own.own
                     and own.own.id == member.id and not own.own.is_empty)
 
+    def leases(self, view: View) -> list[Json]:
+        done = self._kubectl.exec(pod_name(view.pod), "lockctl", "-o", "json", "--timeout",
+                                  f"{CHANGE_TIMEOUT_S}s", "lease", "ls",
+                                  timeout_s=CHANGE_TIMEOUT_S + EXEC_ALLOWANCE_S)
+        if done.returncode != 0:
+            raise NotYet(f"can't list the leases in {pod_name(view.pod)}: {one_line(done.stderr)}")
+        return [json.loads(line) for line in done.stdout.splitlines()]
+
     # -- membership changes, each of which is safe to repeat ---------------------------------------
 
     def _change(self, subject: int, *arguments: str) -> None:

@@ -9,7 +9,7 @@ from . import waiting
 from .cell import Cell, View
 from .cluster import IDS, MAINTENANCE, Cluster
 from .console import Failure
-from .journal import RESTORE, Journal
+from .journal import GENERATING, RESTORE, STOPPING, Journal
 from .kubectl import Kubectl
 from .manifest import Manifest
 from .waiting import T
@@ -44,10 +44,18 @@ class Deployment:
                            "See `kubectl holdfast status`. If a majority of the volumes is "
                            "permanently lost, use `kubectl holdfast recover` or `restore`.")
 
+    def way_back(self) -> str:
+        """Advice on abandoning an unfinished restore, which is safe only before its first copy."""
+        if (self.journal.get(RESTORE) or {}).get("phase") not in (STOPPING, GENERATING):
+            return "It may already have replaced the data on some volumes."
+        return ("The old cell's data is unchanged. To go back to it, run "
+                f"{self.journal.discard_command}, remove {MAINTENANCE} from the ConfigMap {IDS}, "
+                "and delete the pods.")
+
     def require_no_restore(self) -> None:
         if record := self.journal.get(RESTORE):
-            raise Failure(f"a `kubectl holdfast {record['command']}` is unfinished. Run it again, "
-                          f"or abandon it with {self.journal.discard_command}")
+            raise Failure(f"a `kubectl holdfast {record['command']}` is unfinished. Run it again. "
+                          + self.way_back())
         if self.cluster.ids_or_defaults().in_maintenance:
             raise Failure(f"{MAINTENANCE} is set in the ConfigMap {IDS}, so pods start without "
                           "their daemons. Use `kubectl holdfast restore` or `recover`, or remove "

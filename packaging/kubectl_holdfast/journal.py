@@ -14,6 +14,8 @@ from .kubectl import Json, Kubectl
 JOURNAL = "holdfast-progress"
 # The keys. A member that `scale` or `replace` removes is recorded under its pod's name.
 INSTALL, RESTORE = "install", "restore"
+# The phases of the record RESTORE, which commands/restore.py describes.
+STOPPING, GENERATING, COPYING, STARTING = "stopping", "generating", "copying", "starting"
 
 
 class Journal:

@@ -6,6 +6,7 @@ from ..console import Failure, NotYet, say
 from ..deployment import Deployment
 from ..files import replacing, require_replaceable
 from ..plan import Plan
+from ..sources import SQLITE_HEADER
 from ..volume import Volume
 
 
@@ -13,6 +14,11 @@ def plan(deployment: Deployment, path: Path) -> Plan:
     deployment.cluster.require_stateful_set()
     require_replaceable(path)
     steps = Plan(f"Saved {path}. It contains the leases' secrets.", needs_confirmation=False)
+    if path.exists() and path.stat().st_size:
+        with path.open("rb") as file:
+            steps.needs_confirmation = file.read(len(SQLITE_HEADER)) != SQLITE_HEADER
+        kind = "not a backup" if steps.needs_confirmation else "an earlier backup"
+        steps.notes.append(f"{path} is {kind}, and will be overwritten.")
     steps.add(f"save a backup in a pod, verify it, and copy it to {path}", save, deployment, path)
     return steps
 

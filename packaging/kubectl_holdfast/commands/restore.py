@@ -23,14 +23,13 @@ from dataclasses import asdict, dataclass, field
 from ..cluster import FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, Pod, pod_name
 from ..console import Failure, NotYet, say
 from ..deployment import Deployment
-from ..journal import RESTORE
+from ..journal import COPYING, GENERATING, RESTORE, STARTING, STOPPING
 from ..plan import Plan
 from ..sources import Source
 from ..volume import Volume
 from ..waiting import T
 
 SIZE = FIRST_PODS
-STOPPING, GENERATING, COPYING, STARTING = "stopping", "generating", "copying", "starting"
 
 
 @dataclass
@@ -56,6 +55,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
     if progress.phase == STOPPING:
         check_template(deployment, progress)
         source.check_before_stopping(restore.pod_count)
+        steps.notes += check_old_cell(deployment, progress)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
     steps.notes += [f"the claim of {pod_name(index)} is being deleted, so its data will be lost."
@@ -115,6 +115,34 @@ def check_template(deployment: Deployment, progress: Progress) -> None:
                       "their volumes. First apply the current manifest with `kubectl apply`")
 
 
+def check_old_cell(deployment: Deployment, progress: Progress) -> list[str]:
+    """Refuses a TTL that the cell shows to be too short. Returns notes on what will be replaced."""
+    if progress.applies_manifest:
+        return ["this namespace has no cell to stop. If the source's cell still runs elsewhere, "
+                "both cells will grant the same locks."]
+    # Pods that were copied from another namespace see the original cell's leader.
+    view = next((view for view in deployment.cell.views()
+                 if view.leader and view.leader.pod is not None), None)
+    if view is None:
+        pods = deployment.cluster.pods()
+        states = "; ".join(deployment.cluster.describe(index, pod) for index, pod in pods.items())
+        return [f"the cell has no leader: {states or 'it has no pods'}.",
+                "if a majority of this cell's volumes is intact, start their pods instead, which "
+                "loses no data."]
+    try:
+        leases = deployment.cell.leases(view)
+    except NotYet as error:  # a broken cell must not prevent its own replacement
+        return [f"cell {view.cell} has a leader, but --longest-ttl wasn't checked: {error}"]
+    longest = max((lease for lease in leases if lease["holdCount"]), default=None,
+                  key=lambda lease: int(lease["ttlMs"]))
+    if longest and longest["ttlMs"] > round(progress.longest_ttl_s * 1000):
+        raise Failure(f"lease {longest['lease']} holds a lock with a TTL of "
+                      f"{longest['ttlMs'] / 1000:g}s, so its holder could overlap the next one. "
+                      "Raise --longest-ttl, or stop that holder and close its lease")
+    return [f"cell {view.cell} is working: it has a leader and {len(leases)} leases. Its holders "
+            "will lose their locks, and its keys and rules will be replaced."]
+
+
 class Restore:
     def __init__(self, deployment: Deployment, source: Source, progress: Progress) -> None:
         self._deployment, self._cluster = deployment, deployment.cluster
@@ -156,7 +184,7 @@ class Restore:
         self._deployment.wait(
             "all pods to run without daemons", lambda: self._make_idle(old),
             f"{STUCK_POD_ADVICE} If a pod can't start because its volume is lost, delete its claim "
-            "and the pod.")
+            f"and the pod. {self._deployment.way_back()}")
         # A resumed run waits anew, so that it depends on no other machine's clock.
         self._stopped_at = time.monotonic()
 
@@ -214,10 +242,7 @@ class Restore:
             return self._deployment.wait("the source to be checked",
                                          lambda: self._source.choose_stage(self._volumes))
         except Failure as failure:
-            raise Failure(
-                f"{str(failure).rstrip('.')}. The cell is stopped, but its data is unchanged. To "
-                f"go back to it, run {self._deployment.journal.discard_command}, remove "
-                f"{MAINTENANCE} from the ConfigMap {IDS}, and delete the pods") from None
+            raise Failure(f"{str(failure).rstrip('.')}. {self._deployment.way_back()}") from None
 
     # -- copying -----------------------------------------------------------------------------------
 

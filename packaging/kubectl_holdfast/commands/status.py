@@ -78,10 +78,11 @@ def unfinished_commands(deployment: Deployment) -> Iterator[str]:
     for key in deployment.journal.keys():
         record = deployment.journal.get(key) or {}
         if key == RESTORE:
-            what = f"`{record['command']}` (in the phase {record['phase']})"
+            yield (f"`{record['command']}` (in the phase {record['phase']}) is unfinished. Run the "
+                   f"same command again. {deployment.way_back()}")
         else:
             what = "`install`" if key == INSTALL else f"a `scale` or `replace` of {key}"
-        yield f"{what} is unfinished. Run the same command again"
+            yield f"{what} is unfinished. Run the same command again"
 
 
 def pod_problems(deployment: Deployment, replicas: int, pods: dict[int, Pod],

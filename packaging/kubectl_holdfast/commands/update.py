@@ -27,9 +27,13 @@ def check_manifest(deployment: Deployment) -> list[str]:
     if wanted.container.tls == "off" and modes != {"off"}:
         raise Failure(f"the cell uses TLS, but {path} doesn't. Uncomment its `#tls` lines. To turn "
                       f"TLS off on purpose, run `kubectl apply` and {SCRIPT.name} yourself")
+    notes = []
     if wanted.container.tls == "optional" and "required" in modes:
-        return [f"{path} makes TLS optional, so the cell will accept plaintext connections."]
-    return []
+        notes.append(f"{path} makes TLS optional, so the cell will accept plaintext connections.")
+    old_image, new_image = (each.container.spec.get("image") for each in (live, wanted))
+    if old_image != new_image:
+        notes.append(f"the image changes from {old_image} to {new_image}.")
+    return notes
 
 
 def plan(deployment: Deployment) -> Plan:

@@ -48,8 +48,14 @@ def test_a_backup_replaces_its_file_only_when_intact_and_is_checked_before_a_res
     assert backup.read_bytes() == saved and not list(operator.home.glob(".cell.hf*"))
     assert not any(list(operator.volume(pod).glob(".backup*")) for pod in range(3))
     operator.refuses("backup missing/cell.hf", "directory is missing")
+    assert "not a backup" in operator.changes_nothing("backup statefulset.yaml", 1, "no\n")
 
-    assert "stop the cell" in operator.changes_nothing(RESTORE + " --dry-run")
+    lease = json.loads(operator.lockctl("-o json acquire job --ttl 1h"))["lease"]
+    operator.refuses(RESTORE, f"lease {lease} holds a lock with a TTL of 3600s")
+    operator.changes_nothing("restore cell.hf --longest-ttl 1h --dry-run")
+    operator.lockctl(f"lease close {lease} --reason test")
+    plan = operator.changes_nothing(RESTORE + " --dry-run")
+    assert "stop the cell" in plan and f"cell {operator.view()['cell']} is working" in plan
     operator.changes_nothing(RESTORE, status=1, answer="no\n")
     operator.refuses("recover --longest-ttl 1s", "has a leader")
     backup.write_bytes(saved[:len(saved) // 2])
@@ -76,12 +82,15 @@ def test_restore_survives_an_interruption_after_each_step_and_creates_one_cell(o
             cells.add(json.loads(result.read_text().splitlines()[0])["cell"])
         phase = progress(operator).get("phase")
         assert phase not in ("generating", "copying") or not daemons(operator)
+        if phase == "generating":
+            operator.refuses("update", "To go back to it")
         if phase == "copying" and not tampered and list(operator.volume(0).glob("old.*")):
             tampered.append(next(operator.volume(0).glob("state*.db")))
             tampered[0].write_bytes(b"damaged")
             operator.refuses("restore other.hf --longest-ttl 1s", "another source")
-            for command in "recover --longest-ttl 1s", "update", "scale 5", "install":
-                operator.refuses(command, "is unfinished")
+            operator.refuses("recover --longest-ttl 1s", "is unfinished")
+            for command in "update", "scale 5", "install":
+                operator.refuses(command, "is unfinished. Run it again. It may already have")
             operator.set_ids(MAINTENANCE="")
             operator.refuses(RESTORE, "can't be resumed")
             operator.set_ids(MAINTENANCE="true")
@@ -110,6 +119,7 @@ def test_a_restore_into_an_empty_namespace_bootstraps_no_cell(operator):
         objects.clear()
     operator.refuses("recover --longest-ttl 1s", "no volumes")
 
+    assert "has no cell to stop" in operator.changes_nothing(RESTORE + " --dry-run")
     (operator.home / "cut.hf").write_bytes(saved[:len(saved) // 2])
     assert "can't be restored" in operator.plugin("restore cut.hf --longest-ttl 1s -y", status=1)
     assert not cluster.daemon_events
@@ -130,6 +140,8 @@ def test_recover_takes_the_newest_volume_and_waits_for_every_daemon_and_the_ttl(
     operator.lose_volumes(0, 1, 2)
     operator.wait_until(lambda: not cluster.is_ready(cluster.pods[4]), "holdfast-4 stays ready")
 
+    plan = operator.changes_nothing("recover --longest-ttl 1s --dry-run")
+    assert "holdfast-4 is NotReady" in plan and "start their pods instead" in plan
     operator.interrupt("recover --longest-ttl 10s", lambda call: "holdfast-4" in call.targets[1:])
     gave_up = operator.plugin("recover --longest-ttl 1s --yes --timeout 2s", status=1)
     assert "holdfast-3 is Terminating" in gave_up and "power it off" in gave_up

@@ -78,6 +78,8 @@ def test_update_refuses_a_manifest_that_resizes_the_cell_or_drops_tls_and_a_dele
     operator.deploy_secured()
     secured = operator.manifest.read_text()
     assert "apply statefulset.yaml" in operator.changes_nothing("update --dry-run")
+    operator.manifest.write_text(secured.replace("image: localhost/", "image: other/"))
+    assert "the image changes from localhost/" in operator.changes_nothing("update --dry-run")
     operator.manifest.write_text(secured.replace("replicas: 3", "replicas: 5"))
     operator.refuses("update", "5 replicas")
     for manifest in MANIFEST, secured.replace("value: required", 'value: "off"'):
