@@ -114,7 +114,8 @@ prepare() {
     ecosystem/python/*) install_packages frameworks ;;
     */previous_release_test.py)
       install_packages frameworks lint ${HOLDFAST_LONG:+browser languages}
-      unpack patroni
+      # shellcheck disable=SC2046  # a package's name has no space
+      unpack patroni $(packages_of hosts)
       HOLDFAST_LONG='' prepare_releases ;;
     */releases_test.py) prepare_releases ;;
   esac

@@ -28,7 +28,7 @@ TRIES = 3
 # A test reaches the headers, sources, pages and examples of its tree through ROOT, or through one
 # of the helpers that import ROOT.
 READS_ITS_TREE = re.compile(
-    r"\bROOT\b|(from|import) (cpp_interface|http_api|packaged_hosts|pages)\b")
+    r"\bROOT\b|(from|import) (cpp_interface|http_api|packaged_hosts|packet_delay|pages)\b")
 IMPORTED_TEST = re.compile(r"^(?:from|import) (\w+_test)\b", re.MULTILINE)
 
 
@@ -58,7 +58,9 @@ def edited_copy_of_the_release(tmp_path_factory):
     build = build_of(PREVIOUS)
     tree = tmp_path_factory.mktemp("release") / "holdfast"
     shutil.copytree(build.parent, tree, ignore=shutil.ignore_patterns("build", "corpus"))
-    (tree / "build").symlink_to(build)
+    (tree / "build").mkdir()
+    for entry in *build.iterdir(), ROOT / "build/tools":  # ./dev unpacks uWSGI and Apache there
+        (tree / "build" / entry.name).symlink_to(entry)
     (tree / "tested").symlink_to(binary("daemon/holdfastd").resolve().parents[1])
     for edits in DIFFERENCES.values():
         for edit in edits:
