@@ -9,9 +9,9 @@ needs no history, and is the same in a shallow clone. --write takes what is ther
 
 mypy checks the source, and not the tests. A linter that aborts fails the run.
 
-clang-tidy is slow. So it looks only at the files that have changed since the previous release; at
-all of them in a tree without that history. What it said of a file is remembered by the file's
-content, as ccache does it with objects.
+clang-tidy is slow. So it looks only at the files whose code has changed since the previous
+release; at all of them in a tree without that history. What it said of a file is remembered by the
+file's content, as ccache does it with objects.
 """
 
 import argparse
@@ -135,16 +135,31 @@ def quick(files):
 # -- clang-tidy ------------------------------------------------------------------------------------
 
 
+def code_words(source: str) -> list[str]:
+    """The words of a C++ file without its line comments, except for directives to clang-tidy."""
+    return re.sub(r"""("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])')|//(?!.*NOLINT).*""", r"\1",
+                  source).split()
+
+
 def changed_since_release(files: list[str]) -> list[str]:
-    """Those of the files whose content the previous release doesn't have, under any name."""
+    """Those of the files that the previous release has neither under any name, nor under the same
+    name with only other comments."""
     commit = (ROOT / "tests/data/releases.txt").read_text(encoding="utf-8").split()[-2]
     try:
-        released = set(re.findall(r"blob (\w+)", run("git", "ls-tree", "-r", commit)))
+        listed = re.findall(r"blob (\w+)\t(.*)", run("git", "ls-tree", "-r", commit))
     except Aborted:  # the tree lacks that history
         return files
+    blobs = {path: blob for blob, path in listed}
+    released = set(blobs.values())
     settings, *contents = run("git", "hash-object", ".clang-tidy", *files).split()
+    if settings not in released:
+        return files
+
+    def has_released_code(file: str) -> bool:
+        return file in blobs and (code_words(run("git", "cat-file", "blob", blobs[file]))
+                                  == code_words((ROOT / file).read_text(encoding="utf-8")))
     return [file for file, content in zip(files, contents, strict=True)
-            if not {settings, content} <= released]
+            if content not in released and not has_released_code(file)]
 
 
 def thread_per_cpu() -> concurrent.futures.Executor:

@@ -217,3 +217,10 @@ def test_lint_py_reports_an_abort_and_exits_with_1(tmp_path, monkeypatch):
     done = subprocess.run(["/usr/bin/python3", "-B", lint.__file__], capture_output=True, text=True,
                           check=False)
     assert done.returncode == 1 and "aborted with status 1:\nout of memory" in done.stderr
+
+
+def test_only_a_change_of_code_or_of_a_directive_needs_clang_tidy_again():
+    source = 'char quote = \'"\';  // the "old" comment\nf("http://a");\n'
+    assert lint.code_words(source) == lint.code_words("// new\n" + source.replace("old", "new"))
+    assert lint.code_words(source) != lint.code_words(source.replace("//a", "//b"))
+    assert lint.code_words(source) != lint.code_words(source.replace("comment", "NOLINT"))
