@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import weakref
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal, cast, overload
 
 import holdfast
 from holdfast._aio.steps import Done, Facade, awaited, drive
@@ -19,7 +19,23 @@ from holdfast._runtime.errors import Unavailable
 from holdfast._runtime.events import Loss
 
 if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
     from types import TracebackType
+
+    class WaitableLoss(Loss, asyncio.Task[Any]):  # type: ignore[misc]
+        """A Loss, declared as an asyncio future because the stubs of asyncio.wait() require one.
+
+        Type checkers then infer this type for ensure_future(grant.lost) too, which returns a task.
+        It is therefore a Task, and these methods accept the arguments of both classes.
+        """
+
+        def add_done_callback(self, fn: Callable[[WaitableLoss], object], *,
+                              context: Any = None) -> None: ...
+
+        def cancel(self, msg: Any = None) -> bool: ...
+else:
+    WaitableLoss = Loss
 
 # Caches the wrappers, because a reentrant lock must return the same Grant object again.
 _facades: weakref.WeakValueDictionary[int, Grant] = weakref.WeakValueDictionary()
@@ -62,9 +78,9 @@ class Grant(Facade[holdfast.Grant]):
         return self._inner.remaining
 
     @property
-    def lost(self) -> Loss:
+    def lost(self) -> WaitableLoss:
         """Like holdfast.Grant.lost. `await` returns the reason, and asyncio.wait() accepts it."""
-        return self._inner._loss()
+        return cast(WaitableLoss, self._inner._loss())
 
     def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
         return self._known().guard()
@@ -188,6 +204,14 @@ class Election(Facade[holdfast.Election]):
     @property
     def leading(self) -> bool:
         return self._inner.leading
+
+    # The overloads are those of holdfast.Election.campaign().
+    @overload
+    async def campaign(self, value: bytes = b"", timeout: None = None) -> Grant | Any: ...
+
+    @overload
+    async def campaign(self, value: bytes = b"",
+                       timeout: Duration | None = None) -> Grant | Literal[False]: ...
 
     async def campaign(self, value: bytes = b"",
                        timeout: Duration | None = None) -> Grant | Literal[False]:

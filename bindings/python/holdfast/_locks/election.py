@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Any, Literal, overload
 
 from holdfast import _holdfast
 from holdfast._locks.attempt import Attempt
@@ -34,6 +34,14 @@ class Election(ProcessBound):
     @property
     def name(self) -> str:
         return self._name
+
+    # Without a timeout the result is always a Grant. Any keeps a check such as `is False` valid.
+    @overload
+    def campaign(self, value: bytes = b"", timeout: None = None) -> Grant | Any: ...
+
+    @overload
+    def campaign(self, value: bytes = b"",
+                 timeout: Duration | None = None) -> Grant | Literal[False]: ...
 
     def campaign(self, value: bytes = b"",
                  timeout: Duration | None = None) -> Grant | Literal[False]:
