@@ -18,7 +18,7 @@ from watched_cell import WatchedCell
 
 pytestmark = pytest.mark.skipif(not (shutil.which("sphinx-build") and shutil.which("doxygen")),
                                 reason="needs the packages of ./dev docs")
-ASKED = ["hardware", "several data centres", "NFS", "release from another process", "extend lock",
+ASKED = ["hardware", "several data centers", "NFS", "release from another process", "extend lock",
          "metrics per lock", "force unlock", "cluster size", "clock skew", "try lock", "deadlock"]
 
 
