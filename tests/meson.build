@@ -66,6 +66,7 @@ suite_instead = {
   'tests/tidy/lint.py': 'lint',
   'tests/tidy/lint.py, clang-tidy': 'lint',
   'tests/tidy/lint_test.py': 'lint',
+  'tests/tidy/manual_typing_test.py': 'lint',
   'tests/tidy/typing_test.py': 'lint',
 }
 # Torture judges how soon a dead client's lease is gone. The others build with all the free memory.
