@@ -40,6 +40,7 @@ type cell struct {
 	preferred target        // the address that requests try first
 	renewedAt time.Duration // when the preferred address last extended a lease
 	failure   error         // the last attempt's error, cleared by a usable response
+	outage    outage        // each address's failure, cleared with failure
 	id        string        // the cell's ID; empty until a survey has confirmed it
 	survey    *survey
 }
@@ -173,7 +174,7 @@ func (c *cell) moveOnFrom(t target, since time.Duration) {
 func (c *cell) noteAnswer(t target, hasRenewed bool) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.failure = nil; hasRenewed {
+	if c.failure, c.outage = nil, nil; hasRenewed {
 		c.preferred, c.renewedAt = t, now()
 	}
 }
@@ -197,6 +198,7 @@ func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	c.outage = c.outage.with(t, err)
 	// Keep an earlier error about another cell, which tells the user more than a later failure
 	// does.
 	if c.mayBeOtherCell(err) || !c.mayBeOtherCell(c.failure) {
@@ -212,9 +214,9 @@ func (c *cell) ask(ctx, other context.Context, r request) (*answer, error) {
 	select {
 	case c.starts <- struct{}{}:
 	case <-ctx.Done():
-		return nil, because(ctx.Err(), c.lastFailure())
+		return nil, c.unreachable(ctx.Err())
 	case <-other.Done():
-		return nil, because(other.Err(), c.lastFailure())
+		return nil, c.unreachable(other.Err())
 	}
 	overdue := time.AfterFunc(attemptTimeout(r.ttl), func() { <-c.starts })
 	defer func() {
@@ -232,7 +234,7 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 		defer func() { <-c.openings }()
 		return c.race(ctx, ctx, r)
 	case <-ctx.Done():
-		return nil, because(ctx.Err(), c.lastFailure())
+		return nil, c.unreachable(ctx.Err())
 	}
 }
 
@@ -244,7 +246,7 @@ func (c *cell) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
 	got, err := c.askInTurn(patient, r)
 	switch {
 	case err != nil && ctx.Err() == nil && patient.Err() != nil:
-		return nil, because(ErrUnavailable, c.lastFailure())
+		return nil, c.unreachable(ErrUnavailable)
 	case err != nil:
 		return nil, err
 	case got.Error != nil:

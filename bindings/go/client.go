@@ -82,7 +82,7 @@ func (c *Client) Close() error {
 	impatience := time.AfterFunc(closeWithin, c.cell.cancel)
 	c.pending.Wait()
 	if !impatience.Stop() {
-		return because(ErrUnavailable, c.cell.lastFailure())
+		return c.cell.unreachable(ErrUnavailable)
 	}
 	return nil
 }

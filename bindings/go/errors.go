@@ -18,10 +18,11 @@ var (
 	ErrClosed = errors.New("holdfast: the client or session is closed")
 )
 
-// Error reports a rejected request. Code is an error code of the HTTP API.
+// Error reports a rejected request. Code is an error code of the HTTP API, and Message is the text
+// that the node sent. The Error method returns one printable line.
 type Error struct{ Code, Message string }
 
-func (e *Error) Error() string { return e.Code + ": " + e.Message }
+func (e *Error) Error() string { return printable(e.Code) + ": " + nodeMessage(e.Message) }
 
 // withCause appends the cause's message without repeating the package's prefix.
 func withCause(summary string, cause error) string {
@@ -29,16 +30,25 @@ func withCause(summary string, cause error) string {
 }
 
 // causedError matches both its kind and its cause. Go 1.19's fmt.Errorf wraps only one error.
-type causedError struct{ kind, cause error }
+type causedError struct {
+	kind, cause error
+	details     string // if set, it replaces the cause's message, and the cause may be nil
+}
 
 func because(kind, cause error) error {
 	if cause == nil {
 		return kind
 	}
-	return &causedError{kind, cause}
+	return &causedError{kind: kind, cause: cause}
 }
 
-func (e *causedError) Error() string        { return withCause(e.kind.Error(), e.cause) }
+func (e *causedError) Error() string {
+	if e.details != "" {
+		return e.kind.Error() + ": " + e.details
+	}
+	return withCause(e.kind.Error(), e.cause)
+}
+
 func (e *causedError) Is(target error) bool { return errors.Is(e.kind, target) }
 func (e *causedError) Unwrap() error        { return e.cause }
 

@@ -25,7 +25,7 @@ func newGrant(
 ) *Grant {
 	g := &Grant{client: c, session: s, holds: holds, caller: caller}
 	g.ctx, g.cancel = context.WithCancel(s.lease.ctx)
-	s.lease.attach(maxHold, func(why error) {
+	s.lease.attach(holds[0].Lock, maxHold, func(why error) {
 		g.logIfLost(why)
 		if errors.Is(why, errMaxHold) {
 			go g.Release()
@@ -141,5 +141,5 @@ func (g *Grant) sendRelease() error {
 		return err
 	}
 	// The work finished under the lock, so a lease deadline that passes now is not a loss.
-	return because(ErrUnavailable, c.cell.lastFailure())
+	return c.cell.unreachable(ErrUnavailable)
 }

@@ -40,6 +40,7 @@ type lease struct {
 	failure error // the last renewal's error, cleared when the lease is extended
 	schedule
 	tokens map[uint64]bool
+	lock   string          // the grant's first lock, or empty without a grant
 	onEnd  func(why error) // the grant's callback, which runs under the mutex
 }
 
@@ -132,7 +133,7 @@ func (l *lease) errLocked(at time.Duration) error {
 		l.endLocked(because(ErrLost, errMaxHold))
 	}
 	if l.ended == nil && at >= l.deadline {
-		l.endLocked(because(ErrLost, because(errDeadline, l.failure)))
+		l.endLocked(because(ErrLost, l.cell.explain(errDeadline, l.failure)))
 	}
 	return l.ended
 }
@@ -161,10 +162,10 @@ func (l *lease) endLocked(why error) {
 }
 
 // attach ties a grant to the lease, which then also ends after the grant's maximum hold time.
-func (l *lease) attach(maxHold time.Duration, onEnd func(why error)) {
+func (l *lease) attach(lock string, maxHold time.Duration, onEnd func(why error)) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	if l.onEnd = onEnd; l.ended != nil {
+	if l.lock, l.onEnd = lock, onEnd; l.ended != nil {
 		onEnd(l.ended)
 	} else if maxHold > 0 {
 		l.holdUntil = now() + maxHold
@@ -176,8 +177,15 @@ func (l *lease) detach() error {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	err := l.errLocked(now())
-	l.holdUntil, l.onEnd = 0, nil
+	l.holdUntil, l.lock, l.onEnd = 0, "", nil
 	return err
+}
+
+// attachedLock returns the name of the grant's first lock, or an empty string without a grant.
+func (l *lease) attachedLock() string {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	return l.lock
 }
 
 func (l *lease) holds(token uint64) bool {

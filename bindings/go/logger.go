@@ -3,6 +3,8 @@ package holdfast
 import (
 	"fmt"
 	"log"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -10,6 +12,7 @@ import (
 const (
 	logWindow       = 10 * time.Second
 	lossesPerWindow = 10
+	maxNamedLocks   = 3
 	maxQueuedLines  = 64
 	flushWithin     = time.Second
 )
@@ -23,7 +26,8 @@ type logger struct {
 	queue         []string
 	written       chan struct{} // closed once the queue is written; nil while nothing is queued
 	nextOverdueAt time.Duration
-	losses        int // locks lost in the current logWindow
+	hasNamedLocks bool // the last warning about an overdue renewal named a lock
+	losses        int  // locks lost in the current logWindow
 }
 
 func newLogger(config Config) *logger {
@@ -33,24 +37,43 @@ func newLogger(config Config) *logger {
 	return &logger{logf: config.Logf}
 }
 
-func (l *logger) overdue(cause error) {
+// overdue warns once per window. A warning without a lock, as for an idle session, doesn't suppress
+// one that names locks.
+func (l *logger) overdue(locks []string, causes string) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	if now() < l.nextOverdueAt {
+	if now() < l.nextOverdueAt && (l.hasNamedLocks || len(locks) == 0) {
 		return
 	}
-	l.nextOverdueAt = now() + logWindow
-	if cause == nil {
-		l.enqueue("a renewal is overdue: no response")
-	} else {
-		l.enqueue("a renewal is overdue: " + cause.Error())
+	l.nextOverdueAt, l.hasNamedLocks = now()+logWindow, len(locks) > 0
+	if causes == "" {
+		causes = noResponse
 	}
+	l.enqueue("a renewal is overdue: " + describeRisk(locks) + causes)
 }
 
-func (l *logger) unanswered(election string, cause error) {
+func describeRisk(locks []string) string {
+	switch len(locks) {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf("lock %q is at risk: ", locks[0])
+	}
+	more := ""
+	if len(locks) > maxNamedLocks {
+		locks, more = locks[:maxNamedLocks], fmt.Sprintf(" and %d more", len(locks)-maxNamedLocks)
+	}
+	quoted := make([]string, len(locks))
+	for i, lock := range locks {
+		quoted[i] = strconv.Quote(lock)
+	}
+	return "locks " + strings.Join(quoted, ", ") + more + " are at risk: "
+}
+
+func (l *logger) unanswered(election, causes string) {
 	why := ""
-	if cause != nil {
-		why = ": " + cause.Error()
+	if causes != "" {
+		why = ": " + causes
 	}
 	l.mutex.Lock()
 	defer l.mutex.Unlock()

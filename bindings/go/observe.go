@@ -151,7 +151,7 @@ func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
 	// Before the first report, a TLS error suggests misconfiguration. Later it counts as an outage.
 	r.givesUp = !o.hasReported
 	c := o.client.cell
-	defer time.AfterFunc(giveUpAfter, func() { c.log.unanswered(o.name, c.lastFailure()) }).Stop()
+	defer time.AfterFunc(giveUpAfter, func() { c.log.unanswered(o.name, c.describeOutage()) }).Stop()
 	got, err := c.ask(ctx, o.client.ctx, r)
 	if err != nil {
 		return nil, err

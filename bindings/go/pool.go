@@ -92,7 +92,7 @@ func (p *pool) fetch(ctx context.Context, t target, r request) (response, error)
 	// Don't wrap the context's error: callers would take it to mean that their own context was
 	// done.
 	if err != nil && ctx.Err() != nil {
-		return response{}, fmt.Errorf("%s: no response", t.url.Host)
+		return response{}, fmt.Errorf("%s: %s", t.url.Host, noResponse)
 	}
 	if err != nil {
 		return response{}, fmt.Errorf("%s: %w", t.url.Host, err)

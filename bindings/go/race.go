@@ -83,7 +83,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 			}
 			r.noteFailure(got)
 			if refusal := r.refusedEverywhere(); refusal != nil && r.givesUp && !r.takeRejectionRetry() {
-				return nil, because(ErrUnavailable, refusal)
+				return nil, c.explain(ErrUnavailable, refusal)
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	if ctx.Err() == nil {
 		ctx = other
 	}
-	return nil, because(ctx.Err(), c.lastFailure())
+	return nil, c.unreachable(ctx.Err())
 }
 
 // takeRejectionRetry reports whether a rejected request may be retried. If the endpoints pin a cell
@@ -116,6 +116,7 @@ func (r *race) startNextAttempt() {
 	r.leaveFlight()
 	if r.current != nil {
 		r.noteOverdue(r.current)
+		c.noteSilence(r.current.target)
 		r.current = nil
 	}
 	// The first retry of a batched change isn't charged to the retry budget. Otherwise the changes

@@ -196,6 +196,7 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 	if !t.isOverdue && !t.isProbe {
 		r.noteMiss(t)
 		r.cell.noteOverdue(&r.pool, t.target, t.sent)
+		r.cell.noteSilence(t.target)
 	}
 	t.isOverdue = true
 	isFirstConnection := t.isProbe && r.answeredAt < t.sent

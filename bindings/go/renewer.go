@@ -128,6 +128,7 @@ func (r *renewer) scan() {
 		}
 	}
 	alive, isOverdue := r.entries[:0], false
+	var atRisk []string
 	r.due, r.nearlyDue = nil, r.nearlyDue[:0]
 	for i, e := range r.entries {
 		if r.entries[i] = nil; !e.refresh(at) {
@@ -138,7 +139,12 @@ func (r *renewer) scan() {
 		wakeAt(e.holdUntil)
 		wakeAt(e.renewAt)
 		wakeAt(e.notBefore)
-		isOverdue = isOverdue || at >= e.renewAt+2*attemptTimeout(e.lease.ttl)
+		if at >= e.renewAt+2*attemptTimeout(e.lease.ttl) {
+			isOverdue = true
+			if lock := e.lease.attachedLock(); lock != "" {
+				atRisk = append(atRisk, lock)
+			}
+		}
 		if at >= e.renewAt && at >= e.notBefore {
 			r.due = append(r.due, e)
 		} else if e.isNearlyDue(at) {
@@ -146,7 +152,7 @@ func (r *renewer) scan() {
 		}
 	}
 	if isOverdue {
-		r.cell.log.overdue(r.cell.lastFailure())
+		r.cell.log.overdue(atRisk, r.cell.describeOutage())
 	}
 	if r.entries = alive; len(r.entries) > 0 || len(r.attempts) > 0 {
 		r.scanByLocked(next)

@@ -176,7 +176,7 @@ func (s *Session) delete(ctx context.Context) error {
 	got, err := l.cell.askInTurn(ctx,
 		request{method: http.MethodDelete, path: sessionPath(l.id), ttl: l.ttl})
 	if err != nil {
-		return because(ErrUnavailable, l.cell.lastFailure())
+		return l.cell.unreachable(ErrUnavailable)
 	}
 	if got.Error != nil {
 		return got.Error

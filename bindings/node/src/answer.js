@@ -2,6 +2,7 @@
 "use strict";
 
 const { HoldfastError } = require("./errors.js");
+const { nodeMessage } = require("./message.js");
 
 // A node's error message for another cell's session starts with this protocol-defined text.
 const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
@@ -66,6 +67,18 @@ function objectIn(text) {
 /** @param {string} text */
 const excerpt = (text) => text.slice(0, 300).replace(/[^ -~]+/g, " ").trim();
 
+/** @param {{code: string, message: unknown}} error from a node's response */
+const rejection = ({ code, message }) => new HoldfastError({ code, message: nodeMessage(message) });
+
+/**
+ * Returns the message of a node's error, or else the start of the body.
+ * @param {string} text
+ */
+function quoteBody(text) {
+  const { message } = Object(objectIn(text).error);
+  return codeIn(text) && message ? nodeMessage(message) : excerpt(text);
+}
+
 /** @param {unknown} value */
 const cellIdIn = (value) => (/^(?!0+$)[0-9a-f]{16}$/.test(String(value)) ? String(value) : "");
 
@@ -74,13 +87,12 @@ const cellIdIn = (value) => (/^(?!0+$)[0-9a-f]{16}$/.test(String(value)) ? Strin
  * @param {Response} response
  * @param {CheckId | undefined} checkId
  * @param {{message: unknown}} [refusal]
- * @param {() => string} [quote] formats the rejection for an error message
  */
-function otherCell({ cell }, checkId, refusal, quote) {
+function otherCell({ cell }, checkId, refusal) {
   // The message identifies another cell even without the Holdfast-Cell header, which nodes before
   // 0.6.0 don't send, and which a proxy may remove.
-  if (refusal && quote && String(refusal.message).startsWith(FOREIGN_SESSION_PREFIX)) {
-    return new OtherCell(quote());
+  if (refusal && String(refusal.message).startsWith(FOREIGN_SESSION_PREFIX)) {
+    return new OtherCell(nodeMessage(refusal.message));
   }
   return cell && checkId ? checkId(cell) : undefined;
 }
@@ -98,7 +110,7 @@ function codeIn(text) {
 function badAnswer({ status, text }) {
   const code = codeIn(text);
   const Kind = status === 503 && code ? BadAnswer : BadStatus;
-  return Object.assign(new Kind(`HTTP ${status}: ${excerpt(text)}`), code && { code });
+  return Object.assign(new Kind(`HTTP ${status}: ${quoteBody(text)}`), code && { code });
 }
 
 /**
@@ -111,12 +123,11 @@ function badAnswer({ status, text }) {
 function readAnswer(method, response, checkId) {
   const { status, text, sent } = response;
   const answer = { validForMs: 0, holds: [], ...objectIn(text), sent };
-  const foreign = otherCell(response, checkId, answer.error, () => badAnswer(response).message);
+  const foreign = otherCell(response, checkId, answer.error);
   if (foreign) throw foreign;
   if (answer.error) {
-    const { code, message } = answer.error;
-    if (FINAL_CODES.get(code) === status) {
-      return { ...answer, error: new HoldfastError({ code, message }) };
+    if (FINAL_CODES.get(answer.error.code) === status) {
+      return { ...answer, error: rejection(answer.error) };
     }
   } else if (method === "DELETE" ? status === 204
     : status < 300 && (answer.validForMs > 0 || method === "GET")) {
@@ -144,14 +155,13 @@ function readBatch(response, count, checkId) {
   return results.map((result) => {
     const answer = { ...result, sent };
     const { error, validForMs, holds } = answer;
-    const quote = () => excerpt(JSON.stringify(result));
-    const foreign = otherCell(response, checkId, error, quote);
+    const foreign = otherCell(response, checkId, error);
     if (foreign) {
       answer.error = foreign;
     } else if (error && FINAL_CODES.has(error.code)) {
-      answer.error = new HoldfastError(error);
+      answer.error = rejection(error);
     } else if (error || !Number.isFinite(validForMs) || validForMs <= 0 || !Array.isArray(holds)) {
-      answer.error = new BadAnswer(quote());
+      answer.error = new BadAnswer(quoteBody(JSON.stringify(result)));
     }
     return answer;
   });

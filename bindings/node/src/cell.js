@@ -77,7 +77,7 @@ class Cell {
    * @param {number} ms
    */
   within(ms) {
-    return { ms, error: () => unavailable(this.router.lastFailure) };
+    return { ms, error: () => this.router.unavailable() };
   }
 
   /** @param {string} id yields an error unless its first half matches the pinned cell ID */

@@ -71,7 +71,7 @@ class Watch {
     this._cell = cell;
     this._lockRequest = lockRequest(name);
     this._name = encodeURIComponent(name);
-    this._warn = () => cell.log.unanswered(name, OPEN_WITHIN_MS, cell.router.lastFailure);
+    this._warn = () => cell.log.unanswered(name, OPEN_WITHIN_MS, cell.router.describeOutage());
     this._signals = signals;
     /** @type {string | undefined} the last read of the lock reflects all events up to this one */
     this._cursor = undefined;

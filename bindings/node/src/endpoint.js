@@ -67,6 +67,9 @@ class Endpoint {
     this._url = urlOf(this._socketPath ? "http://localhost" : text, hasTls);
     this._host = hostOf(this._url);
     this.hasTls = this._url.protocol === "https:";
+    /** Identifies the endpoint in messages. Unlike the URL, it never contains a password. */
+    this.name = this._socketPath
+      ? text : `${this._url.hostname}:${this._url.port || (this.hasTls ? 443 : 80)}`;
     this.isPlainTcp = !this.hasTls && !this._socketPath;
     /** @type {Target[]} */
     this._targets = [new Target(this, this._host)];

@@ -29,9 +29,18 @@ const invalid = (message, cause) =>
 const lost = (cause) =>
   new HoldfastError({ code: "leaseLost", message: "the lock was lost", cause });
 
-/** @param {unknown} cause */
-const unavailable = (cause) =>
-  new HoldfastError({ code: "unavailable", message: "the cell is unavailable", cause });
+/**
+ * @param {Error | undefined} cause
+ * @param {string} [details] replaces the cause's message
+ */
+function unavailable(cause, details) {
+  const [code, message] = ["unavailable", "the cell is unavailable"];
+  if (!details) return new HoldfastError({ code, message, cause });
+  const error = new HoldfastError({ code, message: `${message}: ${details}` });
+  // The constructor would append the cause's message. This is the property that Error creates.
+  const property = { value: cause, writable: true, configurable: true };
+  return cause ? Object.defineProperty(error, "cause", property) : error;
+}
 
 const closed = () => new HoldfastError({ code: "closed", message: "the client is closed" });
 

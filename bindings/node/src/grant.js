@@ -5,7 +5,7 @@ const { abortable, onAbort, scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { makeDisposable } = require("./dispose.js");
-const { HoldfastError, hasCode, lost, nameLoss, unavailable } = require("./errors.js");
+const { HoldfastError, hasCode, lost, nameLoss } = require("./errors.js");
 
 class Grant {
   /**
@@ -24,6 +24,7 @@ class Grant {
     this._ending = new AbortController();
     this.signal = this._ending.signal;
     const { lease } = session;
+    lease.lock = holds[0].lock;
     if (maxHoldMs) {
       lease.endsAt = now() + maxHoldMs;
       lease.cell.wakeRenewerBy(lease.endsAt);
@@ -54,6 +55,7 @@ class Grant {
       throw this.signal.reason;
     }
     this._unlink();
+    session.lease.lock = "";
     session.lease.endsAt = Infinity; // the session's next grant must not inherit the time limit
     // Set _released before aborting the signal, because a listener may call release().
     const released = scoped([], (signal) => this._send(signal), cell.within(CLOSE_WITHIN_MS))
@@ -61,7 +63,7 @@ class Grant {
         const { timedOut } = session.lease;
         this._pool.discard(session);
         // The work finished under the lock, so a lease deadline that passes now is not a loss.
-        if (timedOut || hasCode(error.cause, "closed")) throw unavailable(cell.router.lastFailure);
+        if (timedOut || hasCode(error.cause, "closed")) throw cell.router.unavailable();
         const outcome = hasCode(error, "notHeld") ? lost(error) : error;
         this._logLoss(outcome);
         throw nameLoss(this._holds[0].lock, outcome);

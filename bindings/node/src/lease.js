@@ -105,6 +105,8 @@ class Lease {
     this.path = `/v1/sessions/${opened.session}`;
     /** @type {Set<string>} the tokens that were returned to the application */
     this.tokens = new Set();
+    /** The grant's first lock, or empty without a grant. */
+    this.lock = "";
     /** Aborts when the lease ends. */
     this.signal = new Scope();
     /** True if the lease ended because no renewal succeeded before its deadline. */
@@ -141,8 +143,8 @@ class Lease {
       this.end(lost(new Error("it reached its maximum hold time")));
     } else if (at >= this.deadline) {
       const cause = this.failure;
-      const why =
-        `the lease was not renewed before the deadline${cause ? `: ${cause.message}` : ""}`;
+      const details = this.cell.router.outage.describe(cause);
+      const why = `the lease was not renewed before the deadline${details && `: ${details}`}`;
       this.timedOut = true;
       this.end(lost(new Error(why, { cause })));
     }

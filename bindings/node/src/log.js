@@ -6,6 +6,16 @@ const { captureContext } = require("./context.js");
 
 const WINDOW_MS = 10000;
 const MAX_LOSSES = 10;
+const MAX_NAMED_LOCKS = 3;
+
+/** @param {string[]} locks */
+function describeRisk(locks) {
+  if (locks.length === 0) return "";
+  const named = locks.slice(0, MAX_NAMED_LOCKS).map((lock) => JSON.stringify(lock)).join(", ");
+  if (locks.length === 1) return `lock ${named} is at risk: `;
+  const more = locks.length - MAX_NAMED_LOCKS;
+  return `locks ${named}${more > 0 ? ` and ${more} more` : ""} are at risk: `;
+}
 
 class Log {
   /** @param {import("../index").Logger} logger */
@@ -15,6 +25,7 @@ class Log {
     /** @type {Set<string>} */
     this._warnedOf = new Set();
     this._overdueAt = -Infinity;
+    this._hasNamedLocks = false;
     this._losses = 0;
     /** @type {ReturnType<typeof setTimeout> | undefined} */
     this._window = undefined;
@@ -41,21 +52,26 @@ class Log {
     this.warn(text);
   }
 
-  /** @param {Error} [cause] */
-  overdue(cause) {
-    if (now() < this._overdueAt + WINDOW_MS) return;
-    this._overdueAt = now();
-    this.warn(`a renewal is overdue: ${cause ? cause.message : "no response"}`);
+  /**
+   * Warns once per window. A warning without a lock, as for an idle session, doesn't suppress one
+   * that names locks.
+   * @param {string[]} locks
+   * @param {string} causes
+   */
+  overdue(locks, causes) {
+    if (now() < this._overdueAt + WINDOW_MS && (this._hasNamedLocks || locks.length === 0)) return;
+    [this._overdueAt, this._hasNamedLocks] = [now(), locks.length > 0];
+    this.warn(`a renewal is overdue: ${describeRisk(locks)}${causes || "no response"}`);
   }
 
   /**
    * @param {string} election
    * @param {number} ms
-   * @param {Error} [cause]
+   * @param {string} causes
    */
-  unanswered(election, ms, cause) {
+  unanswered(election, ms, causes) {
     this.warn(`the observer of ${JSON.stringify(election)} has had no response for ` +
-      `${ms / 1000} s${cause ? `: ${cause.message}` : ""}`);
+      `${ms / 1000} s${causes && `: ${causes}`}`);
   }
 
   /**

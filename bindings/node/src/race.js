@@ -6,7 +6,7 @@ const { onAbort } = require("./abort.js");
 const { BadAnswer, cellIdIn, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
 const { HungUp, lacksDescriptors } = require("./connections.js");
-const { hasCode, unavailable } = require("./errors.js");
+const { hasCode } = require("./errors.js");
 const {
   SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter, pauseMs,
 } = require("./pace.js");
@@ -107,6 +107,9 @@ class Race {
 
   _begin() {
     if (this._isOver) return;
+    if (this._latest && this._underWay.has(this._latest)) {
+      this._router.outage.noteSilence(this._latest.target);
+    }
     this._reportOverdue();
     const [router, previous, { change, body }] = [this._router, this._previous(), this._request];
     router.batcher.forget(this);
@@ -261,7 +264,7 @@ class Race {
     const refusal = this._request.failsOnTls && this._refusedEverywhere();
     if (refusal && !this._takeRejectionRetry()) {
       this._end();
-      this._reject(unavailable(refusal));
+      this._reject(this._router.unavailable(refusal));
     } else if (attempt === this._latest && this._timer) {
       this._beginAfter(attempt.isHinted ? 0 : pauseMs(this._pauses++, this._attemptTimeoutMs));
     }

@@ -150,6 +150,7 @@ class Renewer {
       this._current.delete(renewal);
       if (!this._underWay.has(renewal)) continue;
       this._router.onOverdue(renewal.attempt, this._connections);
+      this._router.outage.noteSilence(renewal.attempt.target);
       this._noteMiss(renewal);
     }
     for (const { attempt, leases, until, isProbe } of this._underWay) {
@@ -165,7 +166,8 @@ class Renewer {
    * @param {number} at
    */
   _reviewLeases(at) {
-    let [next, isLate] = [Infinity, false];
+    let next = Infinity;
+    const late = [];
     [this._due, this._nearlyDue] = [[], []];
     for (const lease of this._leases) {
       if (!lease.isAlive(at)) {
@@ -175,13 +177,15 @@ class Renewer {
       const { sent, renewAt, renewal, attemptTimeout } = lease;
       next = Math.min(next, lease.deadline, lease.endsAt,
         at < renewAt ? renewAt : at + attemptTimeout / 2);
-      if (lease.misses > 0 && at >= renewAt + WARN_AFTER_TIMEOUTS * attemptTimeout) isLate = true;
+      if (lease.misses > 0 && at >= renewAt + WARN_AFTER_TIMEOUTS * attemptTimeout) {
+        late.push(lease.lock);
+      }
       if (renewal && this._current.has(renewal)) continue;
       if (at >= renewAt) this._due.push(lease);
       else if (at >= (sent + renewAt) / 2) this._nearlyDue.push(lease);
     }
     this._due.sort((one, other) => placeOf(other) - placeOf(one));
-    if (isLate) this._log.overdue(this._router.lastFailure);
+    if (late.length > 0) this._log.overdue(late.filter(Boolean), this._router.describeOutage());
     return next;
   }
 

@@ -5,7 +5,9 @@ const { OtherCell } = require("./answer.js");
 const { Batcher } = require("./batcher.js");
 const { now } = require("./clock.js");
 const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
+const { unavailable } = require("./errors.js");
 const { LeaderHint } = require("./hint.js");
+const { Outage } = require("./outage.js");
 const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
@@ -42,6 +44,7 @@ class Router {
     this.connections = new Connections(credentials, this.hint);
     /** @type {Error | undefined} the last attempt's error, cleared by a usable response */
     this.lastFailure = undefined;
+    this.outage = new Outage(endpoints);
     this.answeredAt = -Infinity;
     /** @type {Set<object>} unfinished requests, other than polls, that have lacked a descriptor */
     this.starved = new Set();
@@ -59,6 +62,16 @@ class Router {
   mayBeOtherCell(error) {
     if (!this.named || !error) return false;
     return ANONYMOUS_REFUSALS.includes(String(error.code)) || error instanceof OtherCell;
+  }
+
+  /** Returns each endpoint's failure, or an empty string if there is none. */
+  describeOutage() {
+    return this.outage.describe(this.lastFailure);
+  }
+
+  /** Returns an error with the code `unavailable`, whose message has each endpoint's failure. */
+  unavailable(cause = this.lastFailure) {
+    return unavailable(cause, this.outage.describe(cause));
   }
 
   targets() {
@@ -135,6 +148,7 @@ class Router {
     this._isSilent = false;
     if (!hasMissed) this._budget.earn(); // only timely responses earn a retry
     this.lastFailure = undefined;
+    this.outage.clear();
     if (isHinted) return;
     this.answeredAt = now();
     if (hasRenewed) [this._preferred, target.renewedAt] = [target, this.answeredAt];
@@ -168,6 +182,7 @@ class Router {
     if (this.mayBeOtherCell(error) || error instanceof OtherCell) connections.closeIdle();
     const saysLess = this.mayBeOtherCell(this.lastFailure) && !this.mayBeOtherCell(error);
     if (!saysLess) this.lastFailure = error;
+    this.outage.noteError(attempt.target, error);
     if (lacksDescriptors(error)) this._freeDescriptors();
     else this._moveOn(attempt);
   }

@@ -56,6 +56,14 @@ def test_lock_understands_text_and_refuses_unknown_keys(run):
         }""")
 
 
+def test_the_cause_of_an_outage_is_still_the_last_attempts_error(run):
+    run("""const error = await connect().lock("a", { timeoutMs: 1 }).catch((failed) => failed);
+        assert.equal(error.cause.code, "ECONNREFUSED");
+        assert(!Object.keys(error).includes("cause") && error.stack.includes(error.message));
+        assert.equal(error.message,
+          `the cell is unavailable: ${process.env.HOLDFAST_ENDPOINTS}: ${error.cause.message}`);""")
+
+
 def test_a_burst_of_handshakes_is_spread_over_turns_of_the_loop(run):
     """In one turn they would delay the renewals, in a process that is short of CPU time."""
     run("""const tls = require("node:tls"), dial = tls.connect;

@@ -6,6 +6,7 @@ import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
 import holdfast.Client;
+import holdfast.Config;
 import holdfast.DistributedLock;
 import holdfast.Grant;
 import holdfast.HoldfastException;
@@ -17,6 +18,7 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
 import java.lang.ref.WeakReference;
+import java.net.ConnectException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -26,6 +28,7 @@ import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ForkJoinPool;
@@ -40,6 +43,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.logging.Logger;
 
 /** The cases of java_idioms_test.py. Each public method is one, and is a verb of driver.py. */
 final class JavaIdioms {
@@ -49,6 +53,8 @@ final class JavaIdioms {
   private static final LockOptions SOON_LOST = OPTIONS.withMaxHold(Duration.ofMillis(300));
   private static final ThreadLocal<String> TENANT = new InheritableThreadLocal<>();
   private static final Client RIVAL = Client.connect();
+  private static final Logger LOGGER = Logger.getLogger("holdfast");
+  private static final List<String> WARNINGS = new CopyOnWriteArrayList<>();
 
   private final Client client = Client.connect();
   private final String name;
@@ -403,6 +409,16 @@ final class JavaIdioms {
     expect("closed", codeOf(lock::lock));
   }
 
+  public void unreachableCellKeepsTheLastAttemptsErrorAsItsCause() throws Exception {
+    String dead = System.getenv("DEAD_ENDPOINT");
+    try (var lonely = Client.connect(Config.fromEnvironment().withEndpoints(List.of(dead)))) {
+      var error = thrown(HoldfastException.class,
+          () -> lonely.tryLock(name, Duration.ofSeconds(5), OPTIONS));
+      expect(true, error.getCause().getCause() instanceof ConnectException);
+      expect(true, error.getMessage().startsWith("the cell is unavailable: " + dead + ": "));
+    }
+  }
+
   public void lossFailsReentryAndTheOutermostUnlockAndLeavesTheObjectUsable() throws Exception {
     DistributedLock brief =
         client.reentrantLock(name, OPTIONS.withMaxHold(Duration.ofMillis(1500)));
@@ -488,6 +504,55 @@ final class JavaIdioms {
     expect(false, client.getLock(name).isHeldByCurrentThread());
   }
 
+  public void lostLockOfTerminatedThreadIsReportedOnceAndKeepsItsOwner() throws Exception {
+    DistributedLock byName = client.getLock(name, SOON_LOST);
+    var owner = new Task<>(() -> {
+      Thread.currentThread().setName("worker-17");
+      byName.lock();
+      return byName.grant();
+    });
+    get(get(owner).lost());
+    owner.thread.join();
+    expect(List.of(), ownerWarnings());
+    expect(false, byName.tryLock());
+    expect(false, byName.tryLock(1, MILLISECONDS));
+    expect(List.of("\"worker-17\", calls unlock(); that thread has terminated"), ownerWarnings());
+  }
+
+  public void lossIsReportedIfAnotherThreadIsAlreadyWaiting() throws Exception {
+    Thread.currentThread().setName("worker-18");
+    lock.lock();
+    var waiter = new Task<>(() -> thrown(UncheckedIOException.class, lock::lock));
+    awaitBlocked(waiter);
+    expect(List.of(), ownerWarnings());
+    client.close();
+    await(() -> !ownerWarnings().isEmpty(), "the warning");
+    expect(false, get(new Task<>(lock::tryLock)));
+    thrown(UncheckedIOException.class, lock::unlock);
+    get(waiter);
+    expect(List.of("\"worker-18\", calls unlock()"), ownerWarnings());
+  }
+
+  public void ownerIsNotReportedForItsOwnReentryOrForNormalRelease() throws Exception {
+    DistributedLock byName = client.getLock(name, SOON_LOST);
+    byName.lock();
+    get(byName.grant().lost());
+    thrown(UncheckedIOException.class, byName::lock);
+    thrown(UncheckedIOException.class, byName::unlock);
+
+    lock.lock();
+    var contender = new Task<>(() -> {
+      while (!lock.tryLock()) {
+        Thread.yield();
+      }
+      lock.unlock();
+      return null;
+    });
+    lock.unlock();
+    get(contender);
+    expect(List.of(), ownerWarnings());
+  }
+
   public void lockByNameIsOneExclusiveLock() {
     for (LockOptions options : List.of(OPTIONS.shared(), OPTIONS.withNames("other"),
         OPTIONS.withCapacity(2), OPTIONS.withPermits(2))) {
@@ -552,6 +617,12 @@ final class JavaIdioms {
 
   private <T> CompletableFuture<T> withLock(Function<Grant, CompletionStage<T>> work) {
     return client.withLockAsync(name, OPTIONS, work);
+  }
+
+  /** What follows the word "thread" in each warning that names the owner of this case's lock. */
+  private List<String> ownerWarnings() {
+    return WARNINGS.stream().filter(line -> line.startsWith("holdfast: lock \"" + name + "\" was"))
+        .map(line -> line.split("owner, thread ")[1]).toList();
   }
 
   private List<Long> holders() {
@@ -630,6 +701,7 @@ final class JavaIdioms {
 
   /** Gives each case a thread. */
   public static void main(String[] args) {
+    LOGGER.setFilter(line -> WARNINGS.add(line.getMessage()));
     new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
       String[] words = line.split(" ");
       new Thread(() -> System.out.println(words[0] + " " + outcome(words[1]))).start();

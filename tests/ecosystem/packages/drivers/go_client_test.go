@@ -107,6 +107,53 @@ func TestAValueKeepsItsBytesAndATermOutlivesTheContextOfItsCampaign(t *testing.T
 	}
 }
 
+func TestADeadlineNamesEachEndpointAndKeepsItsCause(t *testing.T) {
+	ctx := begin(t)
+	hang := func(_ http.ResponseWriter, r *http.Request) {
+		select {
+		case <-r.Context().Done():
+		case <-ctx.Done():
+		}
+	}
+	silent := strings.TrimPrefix(proxy(t, hang), "http://")
+	missing := "unix:" + path.Join(t.TempDir(), "s")
+	describe := func(endpoints ...string) error {
+		brief, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		_, err := connect(t, endpoints...).Describe(brief, t.Name())
+		if !errors.Is(err, context.DeadlineExceeded) ||
+			!strings.Contains(err.Error(), silent+": no response") {
+			t.Fatal(err)
+		}
+		return err
+	}
+	if err := describe(silent); errors.Unwrap(err) != nil {
+		t.Fatalf("%v has a cause", err)
+	}
+	err := describe(missing, silent)
+	if !errors.Is(err, syscall.ENOENT) || !strings.Contains(err.Error(), missing+": ") {
+		t.Fatal(err)
+	}
+}
+
+func TestTryLockPrintsOneLineAndKeepsTheNodesMessage(t *testing.T) {
+	const sent = "drained: a\nb; resending seq 1 returns this same response, so try again"
+	ctx, c := begin(t), connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
+		if path.Base(r.URL.Path) != "acquire" {
+			forward(w, r, node)
+			return
+		}
+		w.WriteHeader(http.StatusConflict)
+		fmt.Fprintf(w, `{"error":{"code":"wouldBlock","message":%q}}`, sent)
+	}))
+	_, err := c.TryLock(ctx, t.Name())
+	var refusal *holdfast.Error
+	if !errors.Is(err, holdfast.ErrLocked) || !errors.As(err, &refusal) || refusal.Message != sent ||
+		!strings.HasSuffix(err.Error(), `: drained: a\nb`) {
+		t.Fatal(err)
+	}
+}
+
 func TestCampaignFailsForAValueThatIsTooLarge(t *testing.T) {
 	ctx, c := begin(t), connect(t, node)
 	for _, size := range []int{64<<10 + 1, 8 << 20} {

@@ -104,7 +104,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   HoldfastException error() {
     if (fields.get("error") instanceof Map<?, ?> error) {
       String code = String.valueOf(error.get("code"));
-      return new HoldfastException(code, code + ": " + error.get("message"), null);
+      return new HoldfastException(code, Messages.ofNode(code + ": " + error.get("message")), null);
     }
     return null;
   }
@@ -182,7 +182,11 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     return object("error").text("message").startsWith(FOREIGN_SESSION_PREFIX);
   }
 
-  private static String summaryOf(int status, String body) {
+  /** Quotes a node's error, or else the start of the body. */
+  private String summaryOf(int status, String body) {
+    if (!object("error").text("code").isEmpty() && !object("error").text("message").isEmpty()) {
+      return "HTTP " + status + ": " + error().getMessage();
+    }
     String start = body.substring(0, Math.min(body.length(), 300));
     return "HTTP " + status + ": " + start.replaceAll("[^ -~]+", " ").trim();
   }

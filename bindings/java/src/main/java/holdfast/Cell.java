@@ -19,9 +19,9 @@ final class Cell {
     List.of(Answer.class, Attempt.class, Batch.class, BatchSupport.class, DistributedLock.class,
         Grant.class, HoldfastException.class, Json.class, Leader.class, LeaderLoop.class,
         LeaderObserver.class, LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class,
-        LockLostException.class, LockedWork.class, Pace.class, Race.class, Reads.class,
-        Renewal.class, Request.class, Scheduler.class, Session.class, Survey.class,
-        ThisProcess.class, Transport.class)
+        LockLostException.class, LockedWork.class, LostLockWatch.class, Messages.class,
+        Outage.class, Pace.class, Race.class, Reads.class, Renewal.class, Request.class,
+        Scheduler.class, Session.class, Survey.class, ThisProcess.class, Transport.class)
         .forEach(Class::getNestMembers);
   }
 
@@ -56,7 +56,7 @@ final class Cell {
 
   /** Returns a child scope that ends with the code unavailable after this time. */
   Scope within(long ms, Scope parent) {
-    return new Scope(parent).endAfter(ms, () -> HoldfastException.unavailable(router.lastFailure));
+    return new Scope(parent).endAfter(ms, router::unavailable);
   }
 
   CompletableFuture<Answer> ask(Request request, Scope caller) {

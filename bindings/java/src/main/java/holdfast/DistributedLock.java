@@ -21,7 +21,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>The methods of {@code Lock} can't throw {@link HoldfastException}, so they throw an {@link
  * UncheckedIOException} that has it as its cause. A call that fails doesn't count as a hold. After
  * the lock is lost, re-entry and the outermost {@link #unlock} fail with the cause {@link
- * LockLostException}. The object can then be locked again.
+ * LockLostException}. The object can then be locked again. If another thread tries to lock it
+ * before that {@code unlock}, the client logs one warning that names the owner.
  */
 public final class DistributedLock implements Lock {
   private final Client client;
@@ -105,6 +106,7 @@ public final class DistributedLock implements Lock {
     LocalLocks.Entry local = requireOwned();
     try {
       if (local.mutex.getHoldCount() == 1) {
+        local.watch.onUnlocking();
         CompletableFuture<Void> released = local.grant.release();
         local.grant = null;
         whenDone(released).acquireUninterruptibly();
@@ -157,7 +159,7 @@ public final class DistributedLock implements Lock {
     LocalLocks.Entry local = locals.retain(name);
     boolean hasEntered = false;
     try {
-      hasEntered = lockLocally.run(local.mutex) && obtainGrant(local, acquire);
+      hasEntered = lockMutex(local, lockLocally) && obtainGrant(local, acquire);
       return hasEntered;
     } finally {
       if (!hasEntered) {
@@ -166,13 +168,29 @@ public final class DistributedLock implements Lock {
     }
   }
 
+  private <E extends Exception> boolean lockMutex(
+      LocalLocks.Entry local, LockLocally<E> lockLocally) throws E {
+    if (local.mutex.isHeldByCurrentThread()) {
+      return lockLocally.run(local.mutex);
+    }
+    try {
+      local.watch.beginWait(log);
+      return lockLocally.run(local.mutex);
+    } finally {
+      local.watch.endWait();
+    }
+  }
+
   /** The caller has just locked the mutex. This unlocks it again unless there is a grant. */
-  private static <E extends Exception> boolean obtainGrant(
+  private <E extends Exception> boolean obtainGrant(
       LocalLocks.Entry local, Acquire<E> acquire) throws E {
     boolean hasGrant = false;
     try {
       if (local.mutex.getHoldCount() == 1) {
         local.grant = acquire.run();
+        if (local.grant != null) {
+          local.watch.onLocked(name, local.grant, log);
+        }
       } else if (!local.grant.held()) {
         throw unchecked(local.grant.whyNotHeld());
       }

@@ -21,7 +21,7 @@ final class Endpoint {
   record Target(Endpoint endpoint, String address) {
     /** True if a member with this HOST:PORT in the cell's configuration is at this target. */
     boolean isAt(String member) {
-      String suffix = ":" + (endpoint.port >= 0 ? endpoint.port : endpoint.usesTls() ? 443 : 80);
+      String suffix = ":" + endpoint.portOrDefault();
       if (address.isEmpty() || !member.endsWith(suffix)) {
         return false;
       }
@@ -106,6 +106,15 @@ final class Endpoint {
         .forEach(id -> log.warn("the endpoint " + id + " looks like a cell ID, but is used as a"
             + " host name: to pin the cell, write cell:" + id));
     return all;
+  }
+
+  /** Identifies the endpoint in messages. Unlike the URL, it never contains a password. */
+  String name() {
+    return uri.getHost() + ":" + portOrDefault();
+  }
+
+  private int portOrDefault() {
+    return port >= 0 ? port : usesTls() ? 443 : 80;
   }
 
   boolean usesTls() {

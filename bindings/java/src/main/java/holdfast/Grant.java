@@ -16,11 +16,15 @@ public final class Grant implements AutoCloseable {
   private final Runnable unlink;
   private volatile CompletableFuture<Void> released;
 
+  /** Runs on the loop when the lock is lost, so it must not block. */
+  volatile Runnable afterLoss = () -> { };
+
   Grant(Pool pool, Session session, List<Hold> holds, long maxHoldMs) {
     this.pool = pool;
     this.session = session;
     this.holds = holds;
     lease = session.lease;
+    lease.lock = holds.get(0).lock();
     unlink = lease.scope.onEnd(this::onLoss);
     if (maxHoldMs > 0) {
       lease.limitHold(maxHoldMs);
@@ -114,6 +118,7 @@ public final class Grant implements AutoCloseable {
       }
       return loss;
     }, Loop.LOSSES);
+    afterLoss.run();
   }
 
   private void logIfLost(Throwable why) {
@@ -143,13 +148,14 @@ public final class Grant implements AutoCloseable {
 
   private CompletableFuture<Void> giveBack() {
     unlink.run();
+    lease.lock = null;
     Cell cell = lease.cell;
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(this::send)
         .exceptionallyCompose(error -> {
           Throwable why = Loop.unwrap(error);
           // The work finished under the lock, so a lease deadline that passes now is not a loss.
           if (lease.hasTimedOut() || HoldfastException.hasCode(why.getCause(), "closed")) {
-            why = HoldfastException.unavailable(cell.router.lastFailure);
+            why = cell.router.unavailable();
           } else if (HoldfastException.hasCode(why, "notHeld")) {
             why = newLoss(why);
           } else if (why instanceof LockLostException) {

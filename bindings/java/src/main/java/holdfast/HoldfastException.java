@@ -7,11 +7,18 @@ import java.util.List;
 public class HoldfastException extends IOException {
   private static final long serialVersionUID = 1;
 
+  static final String UNAVAILABLE = "the cell is unavailable";
+
   /** The error code: leaseLost, unavailable, closed, or a code of the HTTP API. */
   public final String code;
 
   HoldfastException(String code, String message, Throwable cause) {
-    super(cause == null ? message : message + ": " + describe(cause), cause);
+    this(code, message, cause == null ? "" : describe(cause), cause);
+  }
+
+  /** The details, which may be empty, replace the cause's message. */
+  HoldfastException(String code, String message, String details, Throwable cause) {
+    super(details.isEmpty() ? message : message + ": " + details, cause);
     this.code = code;
   }
 
@@ -21,7 +28,7 @@ public class HoldfastException extends IOException {
   }
 
   static HoldfastException unavailable(Throwable cause) {
-    return new HoldfastException("unavailable", "the cell is unavailable", cause);
+    return new HoldfastException("unavailable", UNAVAILABLE, cause);
   }
 
   static HoldfastException closed() {

@@ -129,7 +129,7 @@ public final class LeaderObserver implements AutoCloseable {
 
   private CompletableFuture<Answer> ask(Request request, Scope call) {
     Future<?> warning = Loop.after(Cell.OPEN_WITHIN_MS,
-        () -> cell.log.unanswered(name, Cell.OPEN_WITHIN_MS, cell.router.lastFailure));
+        () -> cell.log.unanswered(name, Cell.OPEN_WITHIN_MS, cell.router.describeOutage()));
     call.onEnd(() -> warning.cancel(false));
     return cell.askOwn(request, call);
   }

@@ -49,6 +49,9 @@ final class Lease {
 
   long renewAtMs;
 
+  /** The grant's first lock, or null without a grant. */
+  String lock;
+
   /** The number of renewal attempts since the lease was last extended. */
   int misses;
 
@@ -134,8 +137,7 @@ final class Lease {
         return true;
       }
       var timeout = new LockLostException(seen.holdUntilMs <= seen.deadlineMs ? HELD_TOO_LONG
-          : new HoldfastException("unavailable", "the lease was not renewed before the deadline",
-              failure));
+          : cell.router.outage.explain("the lease was not renewed before the deadline", failure));
       if (validity.compareAndSet(seen, new Validity(seen.deadlineMs, seen.holdUntilMs, timeout))) {
         Loop.MAIN.execute(() -> scope.end(timeout));
       }

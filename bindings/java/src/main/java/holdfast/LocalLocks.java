@@ -14,6 +14,7 @@ final class LocalLocks {
   static final class Entry {
     // Its owner is the one thread that holds the cell's lock or waits for it.
     final ReentrantLock mutex = new ReentrantLock(true);
+    final LostLockWatch watch = new LostLockWatch();
     Grant grant; // guarded by mutex
     private int references; // guarded by the table
   }

@@ -1,6 +1,7 @@
 package holdfast;
 
 import java.time.ZoneId;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 
@@ -8,6 +9,7 @@ import java.util.concurrent.Future;
 final class Log {
   private static final long WINDOW_MS = 10_000;
   private static final int LOSSES_IN_A_WINDOW = 10;
+  private static final int MAX_NAMED_LOCKS = 3;
   private static final int MAX_QUEUED = 64;
   private static final long FLUSH_WITHIN_MS = 1000;
 
@@ -15,6 +17,7 @@ final class Log {
   private CompletableFuture<Void> written = CompletableFuture.completedFuture(null);
   private int queued;
   private long overdueAtMs = -WINDOW_MS;
+  private boolean hasNamedLocks; // the last warning about an overdue renewal named a lock
   private int losses;
   private Future<?> window = CompletableFuture.completedFuture(null);
 
@@ -40,17 +43,32 @@ final class Log {
     }
   }
 
-  void overdue(Throwable cause) {
-    if (Clock.nowMs() - overdueAtMs >= WINDOW_MS) {
+  /**
+   * Warns once per window. A warning without a lock, as for an idle session, doesn't suppress one
+   * that names locks.
+   */
+  void overdue(List<String> locks, String causes) {
+    if (Clock.nowMs() - overdueAtMs >= WINDOW_MS || !hasNamedLocks && !locks.isEmpty()) {
       overdueAtMs = Clock.nowMs();
-      enqueue("a renewal is overdue: "
-          + (cause == null ? "no response" : HoldfastException.describe(cause)));
+      hasNamedLocks = !locks.isEmpty();
+      enqueue("a renewal is overdue: " + describeRisk(locks)
+          + (causes.isEmpty() ? "no response" : causes));
     }
   }
 
-  void unanswered(String election, long ms, Throwable cause) {
+  private static String describeRisk(List<String> locks) {
+    if (locks.size() <= 1) {
+      return locks.isEmpty() ? "" : "lock " + Json.write(locks.get(0)) + " is at risk: ";
+    }
+    List<String> named = locks.stream().limit(MAX_NAMED_LOCKS).map(Json::write).toList();
+    int more = locks.size() - named.size();
+    return "locks " + String.join(", ", named) + (more > 0 ? " and " + more + " more" : "")
+        + " are at risk: ";
+  }
+
+  void unanswered(String election, long ms, String causes) {
     enqueue("the observer of " + Json.write(election) + " has had no response for " + ms / 1000
-        + " s" + (cause == null ? "" : ": " + HoldfastException.describe(cause)));
+        + " s" + (causes.isEmpty() ? "" : ": " + causes));
   }
 
   void lost(Answer.Hold hold, Throwable cause) {
@@ -77,7 +95,8 @@ final class Log {
     losses = 0;
   }
 
-  private void enqueue(String text) {
+  /** Passes a warning from the loop's thread to the logger. */
+  void enqueue(String text) {
     if (queued < MAX_QUEUED) {
       queued++;
       written = written.thenRunAsync(() -> warn(text), Loop.BLOCKING)

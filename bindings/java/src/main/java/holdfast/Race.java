@@ -70,6 +70,9 @@ final class Race {
       beginAfter(Workers.SLOW_MS);
       return;
     }
+    if (latest != null && latest.isUnderWay()) {
+      router.outage.noteSilence(latest.target);
+    }
     reportOverdue();
     boolean isRetry = previous() != null;
     // The first retry of a batched change isn't charged to the retry budget. Otherwise the changes
@@ -217,7 +220,7 @@ final class Race {
     if (request.failsOnTls
         && all.stream().noneMatch(each -> each == null || each instanceof Answer.Unusable)) {
       all.stream().filter(Race::isTlsRefusal).findFirst().filter(why -> !takeRejectionRetry())
-          .ifPresent(why -> result.completeExceptionally(HoldfastException.unavailable(why)));
+          .ifPresent(why -> result.completeExceptionally(router.unavailable(why)));
     }
   }
 

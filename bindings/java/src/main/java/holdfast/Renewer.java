@@ -8,6 +8,7 @@ import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
@@ -120,6 +121,7 @@ final class Renewer {
         renewal.untilMs = nowMs + renewal.attemptTimeoutMs / 4;
       } else if (current.remove(renewal) && underWay.contains(renewal)) {
         router.onOverdue(renewal.attempt, connections);
+        router.outage.noteSilence(renewal.attempt.target);
         noteMiss(renewal);
       }
     }
@@ -149,13 +151,15 @@ final class Renewer {
     due.clear();
     nearlyDue.clear();
     long nextMs = Long.MAX_VALUE;
-    boolean isLate = false;
+    var late = new ArrayList<String>();
     for (Lease lease : leases) {
       boolean isDue = nowMs >= lease.renewAtMs;
       nextMs = Math.min(nextMs,
           Math.min(lease.endMs(), isDue ? nowMs + lease.attemptTimeoutMs / 2 : lease.renewAtMs));
-      isLate |= lease.misses > 0
-          && nowMs >= lease.renewAtMs + WARN_AFTER_TIMEOUTS * lease.attemptTimeoutMs;
+      if (lease.misses > 0
+          && nowMs >= lease.renewAtMs + WARN_AFTER_TIMEOUTS * lease.attemptTimeoutMs) {
+        late.add(lease.lock);
+      }
       if (nowMs >= (lease.sentMs + lease.renewAtMs) / 2 && !current.contains(lease.renewal)) {
         (isDue ? due : nearlyDue).add(lease);
       }
@@ -163,8 +167,8 @@ final class Renewer {
     // Each attempt lowers a lease's priority, so that failing leases don't delay the others.
     due.sort(Comparator.comparingLong(
         lease -> -lease.deadlineMs() - lease.misses * lease.attemptTimeoutMs));
-    if (isLate) {
-      log.overdue(router.lastFailure);
+    if (!late.isEmpty()) {
+      log.overdue(late.stream().filter(Objects::nonNull).toList(), router.describeOutage());
     }
     return nextMs;
   }

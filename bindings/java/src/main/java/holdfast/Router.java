@@ -30,8 +30,10 @@ final class Router {
 
   final PollThrottle pollThrottle = new PollThrottle();
 
+  final Outage outage;
+
   /** The last attempt's error, cleared by a usable response. */
-  volatile Throwable lastFailure;
+  private volatile Throwable lastFailure;
 
   private final Batcher batcher;
   private final Set<Attempt> detached = new LinkedHashSet<>();
@@ -48,6 +50,7 @@ final class Router {
   Router(List<Endpoint> endpoints, Credentials credentials, String named, Supplier<String> cellId) {
     this.named = named;
     this.endpoints = endpoints;
+    outage = new Outage(endpoints);
     hint = new LeaderHint(this, cellId);
     connections = new Connections(credentials, endpoints.get(0), Loop.HTTP, Loop.MAIN, hint);
     batcher = new Batcher(connections);
@@ -67,6 +70,19 @@ final class Router {
     Answer answer = attempt.answer.exceptionally(failed -> null).getNow(null);
     return !named.isEmpty() && (error instanceof Answer.Foreign || answer != null
         && HoldfastException.hasCode(answer.error(), "unknownHost", "unauthenticated"));
+  }
+
+  /** Returns each endpoint's failure, or an empty string if there is none. */
+  String describeOutage() {
+    return outage.describe(lastFailure);
+  }
+
+  HoldfastException unavailable() {
+    return unavailable(lastFailure);
+  }
+
+  HoldfastException unavailable(Throwable cause) {
+    return outage.explain(HoldfastException.UNAVAILABLE, cause);
   }
 
   List<Target> targets() {
@@ -148,6 +164,7 @@ final class Router {
     isSilent = false;
     hasMetOtherCell = false;
     lastFailure = null;
+    outage.clear();
     retries += attempt.hasMissed ? 0 : 1; // only timely responses earn a retry
   }
 
@@ -171,6 +188,7 @@ final class Router {
     if (error == Attempt.HUNG_UP) {
       return;
     }
+    outage.noteError(attempt.target, error);
     hint.dropIfAt(attempt.target);
     if (attempt.isHinted && !Transport.lacksDescriptors(error)) {
       return;

@@ -1,0 +1,44 @@
+package holdfast
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+)
+
+const (
+	// Nodes before 0.8.0 give this advice, although this client has no flags and reads no such file.
+	lockctlAdvice = "(--cacert, --cert and --key, or client.toml)"
+	tlsAdvice     = "(set HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY)"
+)
+
+// seqAdvice is meant for direct users of the HTTP API. This client chooses seq itself.
+var seqAdvice = regexp.MustCompile(`; resending seq \d+ returns this same response[^;]*$`)
+
+var shortEscapes = map[rune]string{'\n': `\n`, '\r': `\r`, '\t': `\t`}
+
+// nodeMessage adapts a node's error message to the users of this client.
+func nodeMessage(text string) string {
+	text = seqAdvice.ReplaceAllString(text, "")
+	return printable(strings.Replace(text, lockctlAdvice, tlsAdvice, 1))
+}
+
+// printable escapes the characters that could break a line or control a terminal. It leaves
+// backslashes alone, so that text which a node has already escaped doesn't change.
+func printable(text string) string {
+	var out strings.Builder
+	for _, r := range text {
+		switch {
+		case !unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control):
+			out.WriteRune(r)
+		case shortEscapes[r] != "":
+			out.WriteString(shortEscapes[r])
+		case r <= unicode.MaxASCII:
+			fmt.Fprintf(&out, `\x%02x`, r)
+		default:
+			fmt.Fprintf(&out, `\u%04x`, r)
+		}
+	}
+	return out.String()
+}

@@ -1,0 +1,124 @@
+"""What the errors and warnings of the Go, Node and Java clients say about their causes."""
+
+import json
+import re
+
+import pytest
+
+from cell import Cell, own_address, wait_for
+from gateway import UNAVAILABLE, Gateway
+
+PRINTS = {"DRIVER_LOGGER": "prints"}
+DEAD = f"{own_address()}:7299"
+OVERDUE = "holdfast: a renewal is overdue: "
+
+
+def rejection(status, code, message):
+    return status, json.dumps({"error": {"code": code, "message": message}}).encode()
+
+
+def causes_in(message):
+    """By endpoint. It fails if an endpoint appears twice."""
+    found = re.findall(r"[:;] (127[\d.]+:\d+): ([^;]*)", message)
+    assert len(found) == len(dict(found)), message
+    return dict(found)
+
+
+@pytest.fixture(name="gateways")
+def fixture_gateways(api, stack):
+    return [stack.enter_context(Gateway(api.address)) for _ in range(2)]
+
+
+def break_down(gateways):
+    leaderless, silent = gateways
+    leaderless.rule, silent.rule = lambda *_: UNAVAILABLE, silent.hang
+
+
+def check_causes(message, gateways):
+    leaderless, silent = gateways
+    causes = causes_in(message)
+    assert causes.keys() == {leaderless.address, silent.address, DEAD}, message
+    assert "no leader is known" in causes[leaderless.address] and "{" not in message, message
+    assert causes[silent.address] == "no response", message
+    assert re.search("refused|ECONNREFUSED|ConnectException", causes[DEAD]), message
+
+
+def endpoints_of(gateways):
+    return ",".join([*(each.address for each in gateways), DEAD])
+
+
+def test_a_loss_and_its_warnings_name_the_lock_and_each_endpoints_cause(start, gateways, name):
+    client = start(endpoints_of(gateways), PRINTS)
+    grant = client.hold(name)
+    break_down(gateways)
+    grant.lost.result(60)
+    check_causes(grant.release().reply().text, gateways)
+    wait_for(lambda: "lost the lock" in "".join(client.logged), "the loss is logged", 60)
+    overdue, *_, lost = client.logged
+    check_causes(lost, gateways)
+    assert overdue.startswith(f"{OVERDUE}lock {json.dumps(name, ensure_ascii=False)} is at risk: ")
+    assert causes_in(overdue).keys() == causes_in(lost).keys()
+
+
+# The Go driver prints no error for a timeout, so go_client_test.go has this case.
+@pytest.mark.parametrize("language", ["node", "java"])
+def test_a_call_that_times_out_names_each_endpoints_cause(start, gateways, name):
+    break_down(gateways)
+    reply = start(endpoints_of(gateways)).lock(name, timeout=6000).reply()
+    assert reply.text.startswith("the cell is unavailable: ")
+    check_causes(reply.text, gateways)
+
+
+def test_a_response_ends_the_outage_that_errors_describe(start, gateways, name):
+    gateway = gateways[0]
+    client = start(gateway.address)
+    failures = [UNAVAILABLE]
+    gateway.rule = lambda step, forward: failures.pop() if failures else forward()
+    grant = client.hold(name, ttl=6000)
+    gateway.rule = gateway.hang
+    grant.lost.result(60)
+    assert grant.release().reply().text.endswith(f"deadline: {gateway.address}: no response")
+
+
+def test_an_idle_sessions_warning_does_not_suppress_one_that_names_locks(start, gateways):
+    gateway = gateways[0]
+    client = start(gateway.address, PRINTS)
+    client.hold("idle").release().ok()
+    gateway.rule = lambda step, forward: UNAVAILABLE if step == "renew" else forward()
+    wait_for(lambda: client.logged, "the idle session's renewal is overdue", 60)
+    assert client.logged[0].startswith(OVERDUE) and "at risk" not in client.logged[0]
+    client.hold("held", ttl=8000).lost.result(60)
+    wait_for(lambda: "lost the lock" in "".join(client.logged), "the loss is logged", 60)
+    assert f'{OVERDUE}lock "held" is at risk: ' in "".join(client.logged)
+
+
+def test_a_loss_to_another_cell_quotes_its_message_without_json(start, api, gateways, name):
+    gateway = gateways[0]
+    gateway.batch_rule = lambda *_: (404, b"")  # single renewals, as behind some proxies
+    with Cell(nodes=1) as other:
+        other.wait_leader(timeout=60)
+        grants = [start(each.address).hold(f"{name}{n}") for n, each in enumerate(gateways)]
+        for each in gateways:
+            each.rule = lambda step, forward: forward(other.endpoints)
+        for grant in grants:
+            grant.lost.result(60)
+            message = grant.release().reply().text
+            assert api.get("status").ok()["cell"] in message and "{" not in message, message
+
+
+def test_a_nodes_message_becomes_one_printable_line_for_this_clients_users(start, gateways, name):
+    """The first three are worded as by a node of 0.7.0. Later nodes escape their messages."""
+    gateway = gateways[0]
+    client = start(gateway.address)
+    escaped = r"full: a\nb\r\t\x1b[2J\x7f\u009b\u2028\u202e ü"
+    for status, code, sent, shown in [
+            (429, "resourceExhausted", "full: a\nb\r\t\x1b[2J\x7f\x9b\u2028\u202e ü", escaped),
+            (409, "deadlock", "a cycle; resending seq 12 returns this same response, so a new "
+             "attempt needs a higher seq", "a cycle"),
+            (403, "unauthenticated", "a certificate (--cacert, --cert and --key, or client.toml)",
+             "a certificate (set HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY)"),
+            (429, "resourceExhausted", escaped, escaped)]:
+        response = rejection(status, code, sent)
+        gateway.rule = lambda step, forward, response=response: (
+            response if step == "acquire" else forward())
+        assert client.lock(name).reply().text.removeprefix(f"{code}: ") == shown
