@@ -68,12 +68,15 @@ function wide(label, content) {
 // The page can't tell an empty cell from one whose access rules hide everything.
 export const none = () => quiet("There are none, or none that you may see.");
 
-export function table(heads, rows) {
+/** A head is a string or a th element. With `keys`, a focused link stays with its row. */
+export function table(heads, rows, keys = []) {
   if (rows.length === 0) return none();
+  const headers = heads.map((head) => (head instanceof Node ? head : element("th", {}, head)));
+  const labels = headers.map((header) => header.textContent);
   // On a narrow screen, data-label is shown with each table cell instead of the header row.
-  const row = (cells) => element("tr", {},
-    cells.map((cell, i) => element("td", { "data-label": heads[i] }, cell)));
-  return wide(heads.join(", "), element("table", {},
-    element("thead", {}, element("tr", {}, heads.map((head) => element("th", {}, head)))),
+  const row = (cells, at) => element("tr", keys[at] ? { "data-key": keys[at] } : {},
+    cells.map((cell, i) => element("td", { "data-label": labels[i] }, cell)));
+  return wide(labels.join(", "), element("table", {},
+    element("thead", {}, element("tr", {}, headers)),
     element("tbody", {}, rows.map(row))));
 }

@@ -6,7 +6,7 @@ import { eventTable } from "./overview.js";
 import { picture } from "./picture.js";
 import { remedyFor } from "./remedy.js";
 import { timeline } from "./timeline.js";
-import { duration, lockctl, who } from "./words.js";
+import { duration, isElection, lockctl, who } from "./words.js";
 
 const ROWS = 100;
 const SECTION_PADDING = 38; // left and right together, in pixels
@@ -26,10 +26,12 @@ function holders(lock) {
   const rows = lock.holders.slice(0, ROWS).map((holder) => [
     holder.kept ? "kept for its minimum hold" : text(who(holder)), text(holder.owner.program),
     text(holder.owner.reason), duration(holder.ageMs), mode(holder), holder.token]);
+  const [role, age] = isElection(lock) ? ["Leader", "Leading for"] : ["Holder", "Held for"];
   return section(element("span", { class: "name" }, text(lock.name)), lockctl("show", lock.name),
     lock.capacity > 0 && quiet(`A semaphore with a capacity of ${lock.capacity}.`),
-    rows.length > 0 ? table(["Holder", "Program", "Reason", "Held for", "Mode", "Token"], rows)
-      : quiet("The lock has no holder."),
+    isElection(lock) && quiet("An election. Standbys wait until the leader resigns or fails."),
+    rows.length > 0 ? table([role, "Program", "Reason", age, "Mode", "Token"], rows)
+      : quiet(isElection(lock) ? "The election has no leader." : "The lock has no holder."),
     shownOf(lock.holders, lock.holderCount),
     lock.delayRemaining > 0
       && quiet(`It can't be granted for another ${duration(lock.delayRemaining)} (lock-delay).`),
@@ -39,8 +41,9 @@ function holders(lock) {
 function queue(lock) {
   const rows = lock.waiters.slice(0, ROWS).map((waiter) => [`${waiter.position}`,
     text(who(waiter)), text(waiter.owner.reason), duration(waiter.ageMs), claimed(lock, waiter)]);
-  return section("Queue", lockctl("show", lock.name),
-    table(["Position", "Waiter", "Reason", "Waiting for", "Mode"], rows),
+  const [title, role] = isElection(lock) ? ["Standbys", "Standby"] : ["Queue", "Waiter"];
+  return section(title, lockctl("show", lock.name),
+    table(["Position", role, "Reason", "Waiting for", "Mode"], rows),
     shownOf(lock.waiters, lock.waiterCount));
 }
 
@@ -53,7 +56,7 @@ export function lockPage(name) {
     await events.look(read, status.revision);
     const clock = status.nodes.find((node) => node.id === (status.leader || status.answeredBy));
     const now = (clock && Number(clock.clock.wall)) || Date.now();
-    return [holders(lock),
+    return () => [holders(lock),
       why.blockers.length > 0 && section("Who waits for whom", lockctl("why", name),
         picture(lock, why, document.querySelector("main").clientWidth - SECTION_PADDING)),
       section("Timeline", lockctl("history", name), timeline(lock, events.items, now)),

@@ -4,6 +4,7 @@ import { Refusal, get } from "./api.js";
 import { element, quiet, update } from "./dom.js";
 import { health, nodes } from "./health.js";
 import { lockPage } from "./lock.js";
+import { watchChoices } from "./lock_list.js";
 import { overviewPage, searchPage } from "./overview.js";
 
 const POLL_MS = 2000;
@@ -14,13 +15,13 @@ function choosePage(query) {
     return lockPage(query.get("lock"));
   }
   if (!query.has("prefix")) return overviewPage();
-  document.querySelector("input").value = query.get("prefix");
+  document.querySelector("input[name=prefix]").value = query.get("prefix");
   return searchPage(query.get("prefix"));
 }
 
 const page = choosePage(new URLSearchParams(location.search));
 // staleMs is the age of data that was read without a leader, or null if the data is current.
-let view = { status: null, staleMs: null, sections: [] };
+let view = { status: null, staleMs: null, sections: () => [] };
 
 const isSilence = (error) => error instanceof TypeError || error instanceof DOMException;
 
@@ -42,9 +43,19 @@ async function look() {
     // Keep the findings on the page, since they may explain why the other reads fail.
     if (!(error instanceof Refusal) && !isSilence(error)) throw error;
     const message = isSilence(error) ? "The node didn't respond to lock queries." : error.message;
-    next.sections = [nodes(status), element("section", {}, quiet(message))];
+    next.sections = () => [nodes(status), element("section", {}, quiet(message))];
   }
   return { ...next, seenAt: Date.now() };
+}
+
+function draw() {
+  if (!view.status && !view.failure) return; // the first response hasn't arrived yet
+  const isOld = view.failure || view.staleMs !== null;
+  const focused = document.activeElement;
+  update(document.querySelector("main"),
+    element("main", { class: isOld ? "old" : "" }, health(view), view.sections()));
+  // An element loses the focus when its row moves.
+  if (focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
 async function refresh() {
@@ -53,10 +64,7 @@ async function refresh() {
   } catch (error) {
     view.failure = isSilence(error) ? "This node does not answer. Try another one." : error.message;
   }
-  const isOld = view.failure || view.staleMs !== null;
-  // Clone the tree: update() moves nodes out of its argument, and the sections may be shown again.
-  const wanted = element("main", { class: isOld ? "old" : "" }, health(view), view.sections);
-  update(document.querySelector("main"), wanted.cloneNode(true));
+  draw();
 }
 
 async function poll() {
@@ -64,4 +72,5 @@ async function poll() {
   setTimeout(poll, POLL_MS);
 }
 
+watchChoices(draw);
 poll();

@@ -7,6 +7,7 @@ daemon_frame_sources += custom_target('console_files', output: 'console_files.cc
     'icon.svg',
     'index.html',
     'lock.js',
+    'lock_list.js',
     'main.js',
     'overview.js',
     'picture.js',

@@ -1,28 +1,17 @@
 // The overview page and the search results page.
 
 import { RecentEvents } from "./api.js";
-import { lockLink, quiet, section, table, text } from "./dom.js";
+import { element, lockLink, section, table, text } from "./dom.js";
 import { nodes } from "./health.js";
+import { allLocksAddress, electionTable, hasLeader, sortableTable, waitTable }
+  from "./lock_list.js";
 import { duration, lockctl, time, who } from "./words.js";
 
-const ROWS = 100;
+// How many locks a page loads at each refresh, however many the cell has, and how many it shows.
+const OVERVIEW = { loaded: 100, shown: 20 };
+const SEARCH = { loaded: 500, shown: 100 };
 const NAMES_A_LOCK = new Set(
   ["grant", "release", "expire", "force", "queue", "cancel", "convert", "delay", "deadlock"]);
-
-function lockRow(lock) {
-  const [holder] = lock.holders;
-  const others = lock.holderCount > 1 ? ` and ${lock.holderCount - 1} more` : "";
-  const longest = Math.max(0, ...lock.waiters.map((waiter) => waiter.ageMs));
-  return [[lockLink(lock.name), lock.capacity > 0 && ` (capacity ${lock.capacity})`],
-    `${lock.waiterCount}`, lock.waiterCount ? duration(longest) : "-",
-    holder ? [text(who(holder)), others] : "-", holder ? duration(holder.ageMs) : "-",
-    holder ? text(holder.owner.reason) : ""];
-}
-
-function lockTable({ items, more }) {
-  return [table(["Lock", "Waiters", "Longest wait", "Holder", "Held for", "Reason"],
-    items.map(lockRow)), more && quiet(`These are the first ${ROWS}. Search to see others.`)];
-}
 
 function policyTables({ items }) {
   const used = (quota) => Object.entries(quota.limits).filter(([, limit]) => limit > 0)
@@ -57,20 +46,54 @@ export function eventTable(events) {
     (event) => [time(event.at), event.type, name(event), text(who(event)), text(details(event))]));
 }
 
-/** Like every page, returns a function that fetches the page's data and returns its sections. */
+const incomplete = (...words) => element("p", { "data-key": "incomplete" },
+  element("b", {}, "This list is incomplete."), " ", words);
+
+function waitSections({ items, more }) {
+  const elections = items.filter(hasLeader);
+  const note = () => more && incomplete(`Only the ${items.length} locks and elections with the `
+    + "longest waits are loaded. Search by prefix to see others.");
+  return [
+    section("Locks with waiters", "lockctl waits",
+      waitTable(items.filter((lock) => !hasLeader(lock)), more), note()),
+    elections.length > 0 && section("Elections with standbys", "lockctl waits",
+      electionTable(elections, more), note())];
+}
+
+const firstByName = ({ items, more }, advice) => more && incomplete(
+  `Only the first ${items.length} locks by name are loaded, filtered and sorted. `, advice);
+
+function heldSection(locks) {
+  const held = locks.items.filter((lock) => lock.holderCount > 0);
+  return section("Held locks", "lockctl ls", sortableTable(held, locks.more, OVERVIEW.shown),
+    firstByName(locks, `The list of all locks loads up to ${SEARCH.loaded}.`),
+    element("p", { "data-key": "all" }, element("a", { href: allLocksAddress() }, "All locks")));
+}
+
+/**
+ * Like every page, returns a function that fetches the page's data. That in turn returns a function
+ * that builds the sections, which is called again when the user filters or sorts.
+ */
 export function overviewPage() {
   const events = new RecentEvents({}, 12);
   return async (read, status) => {
-    const waits = await read("waits", { limit: ROWS });
+    const waits = await read("waits", { limit: OVERVIEW.loaded });
+    const locks = await read("locks", { limit: OVERVIEW.loaded });
     const policies = await read("policies");
     await events.look(read, status.revision);
-    return [nodes(status), section("Locks with waiters", "lockctl waits", lockTable(waits)),
-      policyTables(policies),
+    return () => [nodes(status), waitSections(waits), heldSection(locks), policyTables(policies),
       section("Recent events", "lockctl history", eventTable(events.items))];
   };
 }
 
 export function searchPage(prefix) {
-  return async (read) => [section(prefix ? ["Locks that begin with ", text(prefix)] : "All locks",
-    lockctl("ls", prefix), lockTable(await read("locks", { prefix, limit: ROWS })))];
+  return async (read) => {
+    const locks = await read("locks", { prefix, limit: SEARCH.loaded });
+    return () => section(prefix ? ["Locks that begin with ", text(prefix)] : "All locks",
+      lockctl("ls", prefix), sortableTable(locks.items, locks.more, SEARCH.shown),
+      firstByName(locks, `Search by ${prefix ? "a longer " : ""}prefix to see others.`),
+      prefix !== "" && element("p", { "data-key": "all" },
+        element("a", { href: allLocksAddress(prefix) },
+          "Look for “", text(prefix), "” in any part of a name or holder")));
+  };
 }

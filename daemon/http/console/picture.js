@@ -2,7 +2,7 @@
 // holder the locks that it waits for. If the tree is too wide, it is drawn as an indented outline.
 
 import { element, lockAddress } from "./dom.js";
-import { duration, who } from "./words.js";
+import { duration, isElection, who } from "./words.js";
 
 // In pixels, for the font of console.css.
 const LETTER = 7.3;
@@ -21,9 +21,9 @@ function some(items, count, kind, boxOf, most = SIDE_BY_SIDE) {
   return [...shown, { kind, title: `${count - shown.length} more`, note: "", below: [] }];
 }
 
-function blockerBox(blocker) {
+function blockerBox(blocker, isLeader) {
   const [title, note] = {
-    holder: [who(blocker), `has held it for ${duration(blocker.ageMs)}`],
+    holder: [who(blocker), `has ${isLeader ? "led" : "held it"} for ${duration(blocker.ageMs)}`],
     waiter: [who(blocker), "is ahead in the queue"],
     delay: ["lock-delay", `${duration(blocker.remainingMs)} left`],
   }[blocker.kind] || [blocker.kind, ""];
@@ -33,17 +33,18 @@ function blockerBox(blocker) {
   return { kind: blocker.kind, title, note: blocker.seen ? `${note}, as above` : note, below };
 }
 
-function lockBox(name, blockers, note = "lock") {
+function lockBox(name, blockers, note = "lock", areLeaders = false) {
   const holding = blockers.filter((blocker) => blocker.kind !== "waiter");
   const shown = holding.length > 0 ? holding : blockers;
   return { kind: "lock", title: name, note, address: lockAddress(name),
-    below: some(shown, shown.length, "holder", blockerBox) };
+    below: some(shown, shown.length, "holder", (one) => blockerBox(one, areLeaders)) };
 }
 
 function waiterBoxes(lock, most) {
+  const [kind, state] = isElection(lock) ? ["standby", "on standby"] : ["waiter", "has waited"];
   const boxOf = (one) => (
-    { kind: "waiter", title: who(one), note: `has waited for ${duration(one.ageMs)}`, below: [] });
-  return some(lock.waiters, lock.waiterCount, "waiter", boxOf, most);
+    { kind, title: who(one), note: `${state} for ${duration(one.ageMs)}`, below: [] });
+  return some(lock.waiters, lock.waiterCount, kind, boxOf, most);
 }
 
 /** Wraps a title. A long one is cut in the middle, since both its host and its PID matter. */
@@ -131,7 +132,7 @@ function asOutline(root, waiters, room) {
 /** Draws the diagram, in at most `room` pixels of width. */
 export function picture(lock, why, room) {
   const root = lockBox(lock.name, why.blockers,
-    lock.capacity > 0 ? `semaphore, capacity ${lock.capacity}` : "lock");
+    lock.capacity > 0 ? `semaphore, capacity ${lock.capacity}` : lock.kind, isElection(lock));
   const tree = asTree(root, waiterBoxes(lock, SIDE_BY_SIDE));
   // In the outline the queue is reversed, so that the first waiter is next to the lock.
   const { shapes, width, height } = tree.width <= room ? tree

@@ -4,7 +4,7 @@
 // holder, the lock passes on, and a command that the user runs then must not hit the next holder.
 
 import { command, element, lockAddress, lockLink, quiet, text } from "./dom.js";
-import { lockctl, who } from "./words.js";
+import { isElection, lockctl, who } from "./words.js";
 
 const HOLDS = 5;
 
@@ -29,14 +29,14 @@ export function remedyFor(name) {
     if (offers.length === 0) offers = lock.holders.slice(0, HOLDS).map((h) => offerFor(name, h));
     const isNew = (holder) => !offers.some((offer) => offer.token === holder.token);
     return offers.length > 0 && element("section", { "data-key": "remedy" },
-      element("h2", {}, "If it is stuck"),
+      element("h2", {}, isElection(lock) ? "If the leader is stuck" : "If it is stuck"),
       quiet("Terminate the holder's process first. Its lock is then released within its TTL. "
         + "After a forced release, the holder can continue to write unless the resource checks "
         + "fencing tokens."),
       offers.map((offer) => element("div", { class: "offer" },
+        element("p", { class: "warn" }, caution(offer, lock, why)),
         element("p", {}, "To forcibly release the hold of ", text(offer.victim), ":"),
-        element("p", {}, command(offer.line)),
-        element("p", { class: "warn" }, caution(offer, lock, why)))),
+        element("p", {}, command(offer.line)))),
       lock.holders.slice(0, HOLDS).some(isNew) && quiet("The lock has a new holder. ",
         element("a", { href: lockAddress(name) }, "Load the page again"), " if it is stuck."));
   };

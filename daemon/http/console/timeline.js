@@ -1,7 +1,7 @@
 // Draws a lock's recent holds and waits as bars, on a time axis from the oldest one until now.
 
 import { element, quiet, table, text } from "./dom.js";
-import { duration, who } from "./words.js";
+import { duration, isElection, who } from "./words.js";
 
 const ROWS = 12;
 const ENDS = { release: "released", expire: "expired", force: "forced release", cancel: "gave up" };
@@ -15,8 +15,9 @@ function turnsOf(lock, events, now) {
       waitedMs: waitedMs || waited.get(claim.token) || 0 });
   const ended = events.filter((event) => event.type in ENDS).map(
     (event) => turn(event, ENDS[event.type], Number(event.at), event.heldMs, event.waitedMs));
-  const open = [...lock.holders.map((holder) => turn(holder, "holding", now, holder.ageMs)),
-    ...lock.waiters.map((waiter) => turn(waiter, "waiting", now, 0, waiter.ageMs))];
+  const [holding, waiting] = isElection(lock) ? ["leading", "standby"] : ["holding", "waiting"];
+  const open = [...lock.holders.map((holder) => turn(holder, holding, now, holder.ageMs)),
+    ...lock.waiters.map((waiter) => turn(waiter, waiting, now, 0, waiter.ageMs))];
   return [...ended, ...open.slice(0, ROWS / 2)].slice(-ROWS);
 }
 
@@ -31,7 +32,7 @@ export function timeline(lock, events, now) {
       { class: kind, x: `${x}%`, width: `${width}%`, y: 5, height: 12, rx: 2 });
   };
   const rows = turns.map(({ name, state, note, end, heldMs, waitedMs }) => {
-    const hasHeld = state !== "waiting" && state !== ENDS.cancel;
+    const hasHeld = !["waiting", "standby", ENDS.cancel].includes(state);
     return [text(name), element("svg", { class: "bars", "aria-hidden": true },
       waitedMs > 0 && bar("waited", end - heldMs, waitedMs), hasHeld && bar("held", end, heldMs)),
     waitedMs > 0 ? duration(waitedMs) : "-", hasHeld ? duration(heldMs) : "-",

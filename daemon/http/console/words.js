@@ -31,6 +31,8 @@ export function who({ owner, lease }) {
   return (user && place ? `${user}@${place}` : user || place) || (lease ? `lease ${lease}` : "");
 }
 
+export const isElection = (lock) => lock.kind === "election";
+
 function quoted(word) {
   return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
 }
