@@ -139,8 +139,9 @@ func (r *renewer) scan() {
 		wakeAt(e.holdUntil)
 		wakeAt(e.renewAt)
 		wakeAt(e.notBefore)
-		if at >= e.renewAt+2*attemptTimeout(e.lease.ttl) {
-			isOverdue = true
+		isLate := at >= e.renewAt+2*attemptTimeout(e.lease.ttl)
+		isOverdue = isOverdue || isLate
+		if isLate || e.attempts > 1 { // a lease that joined a failing batch will be late too
 			if lock := e.lease.attachedLock(); lock != "" {
 				atRisk = append(atRisk, lock)
 			}

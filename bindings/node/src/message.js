@@ -4,23 +4,26 @@
 // Nodes before 0.8.0 give this advice, although this client has no flags and reads no such file.
 const LOCKCTL_ADVICE = "(--cacert, --cert and --key, or client.toml)";
 const TLS_ADVICE = "(set HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY)";
-// This advice is meant for direct users of the HTTP API. This client chooses seq itself.
-const SEQ_ADVICE = /; resending seq \d+ returns this same response[^;]*$/;
-// The bidirectional controls are listed, because \p{...} needs a build of Node with ICU.
-// eslint-disable-next-line no-control-regex
-const UNPRINTABLE = /[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
+// This advice is meant for direct users of the HTTP API. This client handles retries itself.
+const RETRY_ADVICE =
+  /; (resending seq \d+ returns this same response|the outcome is unknown: send)[^;]*$/;
+// Unicode's categories Cc, Cf, Zl and Zp. \p{...} would need a build of Node with ICU.
+const UNPRINTABLE = new RegExp(
+  "[\0-\x1f\x7f-\x9f\xad\u0600-\u0605\u061c\u06dd\u070f\u0890\u0891\u08e2\u180e\u200b-\u200f" +
+  "\u2028-\u202e\u2060-\u2064\u2066-\u206f\ufeff\ufff9-\ufffb\u{110bd}\u{110cd}" +
+  "\u{13430}-\u{1343f}\u{1bca0}-\u{1bca3}\u{1d173}-\u{1d17a}\u{e0001}\u{e0020}-\u{e007f}]", "gu");
 const SHORT_ESCAPES = new Map([["\n", "\\n"], ["\r", "\\r"], ["\t", "\\t"]]);
 
 /** @param {string} character */
 function escaped(character) {
-  const code = character.charCodeAt(0);
-  const [prefix, digits] = code < 0x80 ? ["\\x", 2] : ["\\u", 4];
+  const code = Number(character.codePointAt(0));
+  const [prefix, digits] = code < 0x80 ? ["\\x", 2] : code <= 0xffff ? ["\\u", 4] : ["\\U", 8];
   return SHORT_ESCAPES.get(character) || prefix + code.toString(16).padStart(digits, "0");
 }
 
 /**
- * Escapes the characters that could break a line or control a terminal. It leaves backslashes
- * alone, so that text which a node has already escaped doesn't change.
+ * Escapes control and invisible characters, as a node does. It leaves backslashes alone, so that
+ * text which a node has already escaped doesn't change.
  * @param {string} text
  */
 const printable = (text) => text.replace(UNPRINTABLE, escaped);
@@ -30,6 +33,6 @@ const printable = (text) => text.replace(UNPRINTABLE, escaped);
  * @param {unknown} text
  */
 const nodeMessage = (text = "") =>
-  printable(String(text).replace(SEQ_ADVICE, "").replace(LOCKCTL_ADVICE, TLS_ADVICE));
+  printable(String(text).replace(RETRY_ADVICE, "").replace(LOCKCTL_ADVICE, TLS_ADVICE));
 
 module.exports = { nodeMessage, printable };

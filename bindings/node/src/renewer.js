@@ -166,8 +166,8 @@ class Renewer {
    * @param {number} at
    */
   _reviewLeases(at) {
-    let next = Infinity;
-    const late = [];
+    let [next, isOverdue] = [Infinity, false];
+    const atRisk = [];
     [this._due, this._nearlyDue] = [[], []];
     for (const lease of this._leases) {
       if (!lease.isAlive(at)) {
@@ -177,15 +177,16 @@ class Renewer {
       const { sent, renewAt, renewal, attemptTimeout } = lease;
       next = Math.min(next, lease.deadline, lease.endsAt,
         at < renewAt ? renewAt : at + attemptTimeout / 2);
-      if (lease.misses > 0 && at >= renewAt + WARN_AFTER_TIMEOUTS * attemptTimeout) {
-        late.push(lease.lock);
-      }
+      const isLate = lease.misses > 0 && at >= renewAt + WARN_AFTER_TIMEOUTS * attemptTimeout;
+      if (isLate) isOverdue = true;
+      // A lease that joined a failing batch will be late too.
+      if (lease.lock && (isLate || lease.misses > 1)) atRisk.push(lease.lock);
       if (renewal && this._current.has(renewal)) continue;
       if (at >= renewAt) this._due.push(lease);
       else if (at >= (sent + renewAt) / 2) this._nearlyDue.push(lease);
     }
     this._due.sort((one, other) => placeOf(other) - placeOf(one));
-    if (late.length > 0) this._log.overdue(late.filter(Boolean), this._router.describeOutage());
+    if (isOverdue) this._log.overdue(atRisk, this._router.describeOutage());
     return next;
   }
 

@@ -17,6 +17,10 @@ def rejection(status, code, message):
     return status, json.dumps({"error": {"code": code, "message": message}}).encode()
 
 
+NO_LEADER = rejection(503, "unavailable", "no leader is known; the outcome is unknown: send the "
+                      "same request again, to any node")
+
+
 def causes_in(message):
     """By endpoint. It fails if an endpoint appears twice."""
     found = re.findall(r"[:;] (127[\d.]+:\d+): ([^;]*)", message)
@@ -31,14 +35,15 @@ def fixture_gateways(api, stack):
 
 def break_down(gateways):
     leaderless, silent = gateways
-    leaderless.rule, silent.rule = lambda *_: UNAVAILABLE, silent.hang
+    leaderless.rule, silent.rule = lambda *_: NO_LEADER, silent.hang
 
 
 def check_causes(message, gateways):
     leaderless, silent = gateways
     causes = causes_in(message)
     assert causes.keys() == {leaderless.address, silent.address, DEAD}, message
-    assert "no leader is known" in causes[leaderless.address] and "{" not in message, message
+    assert "no leader is known" in causes[leaderless.address], message
+    assert "{" not in message and "send the same request" not in message, message
     assert causes[silent.address] == "no response", message
     assert re.search("refused|ECONNREFUSED|ConnectException", causes[DEAD]), message
 
@@ -80,6 +85,17 @@ def test_a_response_ends_the_outage_that_errors_describe(start, gateways, name):
     assert grant.release().reply().text.endswith(f"deadline: {gateway.address}: no response")
 
 
+def test_the_warning_names_three_locks_and_counts_the_rest(start, gateways):
+    gateway = gateways[0]
+    client = start(gateway.address, PRINTS)
+    gateway.rule = lambda step, forward: UNAVAILABLE if step == "renew" else forward()
+    with client.together():
+        calls = [client.lock(f"{gateway.address}/{n}", ttl=20_000) for n in range(5)]
+    assert all(call.token for call in calls)
+    pattern = OVERDUE + 'locks "[^"]+", "[^"]+", "[^"]+" and 2 more are at risk: '
+    wait_for(lambda: re.search(pattern, "".join(client.logged)), "five locks are at risk", 60)
+
+
 def test_an_idle_sessions_warning_does_not_suppress_one_that_names_locks(start, gateways):
     gateway = gateways[0]
     client = start(gateway.address, PRINTS)
@@ -110,9 +126,10 @@ def test_a_nodes_message_becomes_one_printable_line_for_this_clients_users(start
     """The first three are worded as by a node of 0.7.0. Later nodes escape their messages."""
     gateway = gateways[0]
     client = start(gateway.address)
-    escaped = r"full: a\nb\r\t\x1b[2J\x7f\u009b\u2028\u202e ü"
+    raw = "full: a\nb\r\t\x1b[2J\x7f\u009b\u200b\u2028\u202e\U000e0041 ü"
+    escaped = r"full: a\nb\r\t\x1b[2J\x7f\u009b\u200b\u2028\u202e\U000e0041 ü"
     for status, code, sent, shown in [
-            (429, "resourceExhausted", "full: a\nb\r\t\x1b[2J\x7f\x9b\u2028\u202e ü", escaped),
+            (429, "resourceExhausted", raw, escaped),
             (409, "deadlock", "a cycle; resending seq 12 returns this same response, so a new "
              "attempt needs a higher seq", "a cycle"),
             (403, "unauthenticated", "a certificate (--cacert, --cert and --key, or client.toml)",

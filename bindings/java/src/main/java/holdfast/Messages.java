@@ -7,34 +7,34 @@ final class Messages {
   // Nodes before 0.8.0 give this advice, although this client has no flags and reads no such file.
   private static final String LOCKCTL_ADVICE = "(--cacert, --cert and --key, or client.toml)";
   private static final String TLS_ADVICE = "(set HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY)";
-  // This advice is meant for direct users of the HTTP API. This client chooses seq itself.
-  private static final Pattern SEQ_ADVICE =
-      Pattern.compile("; resending seq \\d+ returns this same response[^;]*$");
-  // Control characters, line and paragraph separators, and bidirectional controls.
-  private static final Pattern UNPRINTABLE =
-      Pattern.compile("[\\p{Cc}\\x{61c}\\x{200e}\\x{200f}\\x{2028}-\\x{202e}\\x{2066}-\\x{2069}]");
+  // This advice is meant for direct users of the HTTP API. This client handles retries itself.
+  private static final Pattern RETRY_ADVICE = Pattern.compile(
+      "; (resending seq \\d+ returns this same response|the outcome is unknown: send)[^;]*$");
+  private static final Pattern UNPRINTABLE = Pattern.compile("[\\p{Cc}\\p{Cf}\\p{Zl}\\p{Zp}]");
 
   private Messages() {}
 
   /** Adapts a node's error message to the users of this client. */
   static String ofNode(String text) {
-    return printable(SEQ_ADVICE.matcher(text).replaceFirst("").replace(LOCKCTL_ADVICE, TLS_ADVICE));
+    String shortened = RETRY_ADVICE.matcher(text).replaceFirst("");
+    return printable(shortened.replace(LOCKCTL_ADVICE, TLS_ADVICE));
   }
 
   /**
-   * Escapes the characters that could break a line or control a terminal. It leaves backslashes
-   * alone, so that text which a node has already escaped doesn't change.
+   * Escapes control and invisible characters, as a node does. It leaves backslashes alone, so that
+   * text which a node has already escaped doesn't change.
    */
   static String printable(String text) {
-    return UNPRINTABLE.matcher(text).replaceAll(found -> "\\\\" + escape(found.group().charAt(0)));
+    return UNPRINTABLE.matcher(text)
+        .replaceAll(found -> "\\\\" + escape(found.group().codePointAt(0)));
   }
 
-  private static String escape(char character) {
-    return switch (character) {
+  private static String escape(int code) {
+    return switch (code) {
       case '\n' -> "n";
       case '\r' -> "r";
       case '\t' -> "t";
-      default -> String.format(character < 0x80 ? "x%02x" : "u%04x", (int) character);
+      default -> String.format(code < 0x80 ? "x%02x" : code <= 0xffff ? "u%04x" : "U%08x", code);
     };
   }
 }

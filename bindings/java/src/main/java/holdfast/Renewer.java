@@ -8,7 +8,6 @@ import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
@@ -151,14 +150,18 @@ final class Renewer {
     due.clear();
     nearlyDue.clear();
     long nextMs = Long.MAX_VALUE;
-    var late = new ArrayList<String>();
+    boolean isOverdue = false;
+    var atRisk = new ArrayList<String>();
     for (Lease lease : leases) {
       boolean isDue = nowMs >= lease.renewAtMs;
       nextMs = Math.min(nextMs,
           Math.min(lease.endMs(), isDue ? nowMs + lease.attemptTimeoutMs / 2 : lease.renewAtMs));
-      if (lease.misses > 0
-          && nowMs >= lease.renewAtMs + WARN_AFTER_TIMEOUTS * lease.attemptTimeoutMs) {
-        late.add(lease.lock);
+      boolean isLate = lease.misses > 0
+          && nowMs >= lease.renewAtMs + WARN_AFTER_TIMEOUTS * lease.attemptTimeoutMs;
+      isOverdue |= isLate;
+      // A lease that joined a failing batch will be late too.
+      if (lease.lock != null && (isLate || lease.misses > 1)) {
+        atRisk.add(lease.lock);
       }
       if (nowMs >= (lease.sentMs + lease.renewAtMs) / 2 && !current.contains(lease.renewal)) {
         (isDue ? due : nearlyDue).add(lease);
@@ -167,8 +170,8 @@ final class Renewer {
     // Each attempt lowers a lease's priority, so that failing leases don't delay the others.
     due.sort(Comparator.comparingLong(
         lease -> -lease.deadlineMs() - lease.misses * lease.attemptTimeoutMs));
-    if (!late.isEmpty()) {
-      log.overdue(late.stream().filter(Objects::nonNull).toList(), router.describeOutage());
+    if (isOverdue) {
+      log.overdue(atRisk, router.describeOutage());
     }
     return nextMs;
   }
