@@ -4,6 +4,7 @@
 #include <deque>
 #include <utility>
 
+#include "lockcore/locks/agent_graph.h"
 #include "lockcore/locks/lock_table.h"
 #include "lockcore/locks/lock_table_state.h"
 
@@ -12,7 +13,7 @@ namespace {
 
 // The front of a queue tells enough.
 constexpr size_t kMaxWaitersOfLock = 20;
-// Bounds the search for holders that wait, in claims looked at.
+// Bounds the search for holders that wait, in claims and nested jobs looked at.
 constexpr size_t kMaxSearchSteps = 100'000;
 
 // The list has a limit, and a crowd must not push out the client that keeps everybody waiting. So
@@ -42,6 +43,7 @@ class Explainer {
          wait = ClaimsOfLease::next(wait)) {
       add_those_in_the_way_of(*wait, -1);
     }
+    follow_nested_jobs({&lease, base::kScriptAgent}, -1);
   }
 
   Explanation finish() {
@@ -102,7 +104,35 @@ class Explainer {
          wait != nullptr && ++steps_ < kMaxSearchSteps; wait = ClaimsOfLease::next(wait)) {
       if (wait->agent == hold.agent) return true;
     }
-    return false;
+    return !nested_waits(agent_of(hold), steps_).empty();
+  }
+
+  // The waits of the jobs that run inside this one, at any depth, outermost first. Of several waits
+  // for the same lock and mode only the first is returned, because they share their cause. The
+  // result is incomplete if `steps` reaches kMaxSearchSteps.
+  static std::vector<const Claim*> nested_waits(const Agent& outer, size_t& steps) {
+    if (steps >= kMaxSearchSteps) return {};
+    std::vector<const Claim*> waits;
+    ByLockAndMode<bool> is_listed;
+    std::vector<Agent> jobs = called_by(outer);
+    for (size_t i = 0; i < jobs.size() && ++steps < kMaxSearchSteps; ++i) {
+      const Agent job = jobs[i];
+      for (const Claim* wait = job.lease->waits.front();
+           wait != nullptr && ++steps < kMaxSearchSteps; wait = ClaimsOfLease::next(wait)) {
+        if (wait->agent != job.id) continue;
+        if (is_listed.try_emplace({&wait->lock->second, wait->mode}).second) waits.push_back(wait);
+      }
+      const std::vector<Agent> inner = called_by(job);
+      jobs.insert(jobs.end(), inner.begin(), inner.end());
+    }
+    return waits;
+  }
+
+  // A job can't finish before its nested jobs do, so whatever blocks them blocks it (deadlock.h).
+  void follow_nested_jobs(const Agent& outer, int parent) {
+    const std::vector<const Claim*> waits = nested_waits(outer, followed_steps_);
+    if (followed_steps_ >= kMaxSearchSteps) out_.truncated = true;
+    for (const Claim* wait : waits) add_those_in_the_way_of(*wait, parent);
   }
 
   // The claim's agent may wait elsewhere. The blockers there keep all the others waiting as well.
@@ -115,6 +145,7 @@ class Explainer {
       const bool is_told = !claim.held && wait->lock == claim.lock;
       if (wait->agent == claim.agent && !is_told) add_those_in_the_way_of(*wait, index);
     }
+    follow_nested_jobs(agent_of(claim), index);
   }
 
   void add_delay(const LockMap::value_type& lock, int parent) {
@@ -165,7 +196,8 @@ class Explainer {
   std::vector<const Claim*> seen_;  // at most limit_
   std::deque<Entry> crowd_;
   size_t steps_ = 0;
-  bool is_cut_ = false;  // the list is full, and a blocker found no room
+  size_t followed_steps_ = 0;  // a separate budget, so that a chain that was found is also listed
+  bool is_cut_ = false;        // the list is full, and a blocker found no room
 };
 
 }  // namespace

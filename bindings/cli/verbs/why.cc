@@ -34,14 +34,15 @@ void add_why(Verbs& verbs) {
   auto options = std::make_shared<WhyArgs>();
   CLI::App* app =
       verbs.add("why", "Show who is blocking a lock or a lease",
-                "Lists each blocking holder and waiter, with its age and reason. If a holder is\n"
-                "waiting for another lock, the blockers of that lock are listed too.\n"
+                "Lists each blocking holder and waiter, with its age and reason. If a holder,\n"
+                "or a `lockctl run` nested in it, is waiting for another lock, the blockers of\n"
+                "that lock are listed too.\n"
                 "\nExamples:\n"
                 "  lockctl why billing/ledger\n"
                 "  lockctl why --lease 00000000000004d2");
   add_name(app, options->lock, "The name of the lock").required(false);
   add_text(app, "--lease", options->lease,
-           "Show the blockers of every lock that this lease is waiting for")
+           "Show the blockers of every lock that this lease, or a job nested in it, is waiting for")
       .type_name("ID");
   verbs.on(app, [options](Context& context) { return why(context, *options); });
 }

@@ -374,6 +374,21 @@ def test_why_follows_the_chain_of_who_waits_for_whom(shell):
     shell.run("lease", "close", outer["lease"])
 
 
+def test_why_follows_nested_jobs(shell):
+    culprit = shell.object("acquire", "nested/schema", "--ttl", "5m")
+    step = shell.command("run", "nested/schema", "--", "true")
+    middle = shell.command("run", "nested/step", "--", *step)
+    job = shell.start("run", "nested/ledger", "--", *middle)
+    shell.wait_waiters("nested/schema")
+    why = shell.object("why", "nested/ledger")
+    (outer,) = why["blockers"]
+    assert [each["lease"] for each in outer["blockers"]] == [culprit["lease"]]
+    assert re.findall('holds "(.*?)"', why["text"]) == ["nested/ledger", "nested/schema"]
+    assert 'holds "nested/schema"' in shell.run("why", "--lease", outer["lease"]).stdout
+    shell.run("lease", "close", culprit["lease"])
+    assert job.wait(30) == 0
+
+
 def test_why_of_a_free_lock_and_of_nonsense(shell):
     assert shell.run("why", "y/free").stdout == "nothing is in the way\n"
     assert shell.object("why", "y/free")["blockers"] == []

@@ -14,6 +14,7 @@ import pytest
 
 from cell import ROOT, wait_for
 from secured import Ca, SecuredCell, flags, holdfast, lockctl
+from shell import Shell
 from wiretap import Wiretap
 
 DENIED = 77
@@ -138,3 +139,18 @@ def test_a_hidden_name_is_in_no_answer_from_memory_or_from_the_record(tmp_path):
             # After a start no earlier event is in memory.
             cell.wait_recorded()
             cell.restart(1, "required")
+
+
+def test_why_omits_a_hidden_lock_that_a_nested_job_waits_for(tmp_path):
+    ca = Ca(tmp_path / "ca")
+    with SecuredCell(ca, nodes=1) as cell, Shell(cell.socket(1)) as root:
+        must(cell, "acl", "set", "admin", "", "admin")
+        must(cell, "acl", "set", "reader", "open", "read")
+        must(cell, "acl", "enable", "--force")
+        root.object("acquire", HIDDEN, "--ttl", "5m")
+        root.start("run", "open", "--", *root.command("run", HIDDEN, "--", "true"))
+        root.wait_waiters(HIDDEN)
+        assert root.object("why", "open")["blockers"][0]["blockers"][0]["lock"] == HIDDEN
+        read = lockctl("--endpoints", cell.endpoints, *flags(ca.client("reader")), "-o", "json",
+                       "why", "open")
+        assert [each["blockers"] for each in json.loads(read.stdout)["blockers"]] == [[]]

@@ -23,6 +23,15 @@ struct ExplainTest : TableFixture {
   void wait(TestClient& client, LeaseId lease, const std::string& lock) {
     REQUIRE_FALSE(client.acquire(lease, lock, Mode::kExclusive, ++holder_, true, kAgent));
   }
+  // A `lockctl run` that holds the lock, or waits for it.
+  LeaseId job(const std::string& lock, LeaseId caller = {}, Mode mode = Mode::kExclusive) {
+    const std::string secret(holdfast::base::kSecretBytes, 's');
+    const auto opened = a.send(OpenLease{10'000, 0, secret, {}, false, caller});
+    const LeaseId lease = std::get<LeaseOpened>(*opened).lease;
+    const auto answer = a.acquire(lease, lock, mode, ++holder_, true, holdfast::base::kScriptAgent);
+    REQUIRE((!answer || is<Granted>(answer)));
+    return lease;
+  }
   // Claims of agents that have nothing else.
   void crowd(const std::string& lock, size_t count, Mode mode = Mode::kExclusive) {
     while (count-- > 0) c.acquire(lease_c, lock, mode, ++holder_);
@@ -161,4 +170,44 @@ TEST_CASE_FIXTURE(ExplainTest, "why: a crowd of readers doesn't hide the one tha
   CHECK(chain_from(culprit, why) == "yx");
   CHECK(why.blockers.size() == 200);
   CHECK(why.truncated);
+}
+
+TEST_CASE_FIXTURE(ExplainTest, "why: a job waits for whatever blocks its nested jobs") {
+  const Token culprit = hold(b, lease_b, "z");
+  job("z", job("y"));
+  const LeaseId outer = job("x");
+  const LeaseId middle = job("free", outer);
+  CHECK(table.explain_lock("x", 10).blockers.size() == 1);
+  CHECK(table.explain_lease(outer, 10).blockers.empty());
+
+  job("y", middle);
+  CHECK(chain_from(culprit, table.explain_lock("x", 10)) == "zyx");
+  CHECK(chain_from(culprit, table.explain_lease(outer, 10)) == "zy");
+  CHECK_FALSE(table.explain_lock("x", 10).truncated);
+}
+
+TEST_CASE_FIXTURE(ExplainTest, "why: a nested job doesn't wait for what blocks its caller") {
+  hold(b, lease_b, "y");
+  const LeaseId outer = job("x");
+  job("inner", outer);
+  job("y", outer);
+  CHECK(table.explain_lock("inner", 10).blockers.size() == 1);
+}
+
+TEST_CASE_FIXTURE(ExplainTest, "why: nested jobs that wait for one lock don't hide another lock") {
+  hold(b, lease_b, "y");
+  const Token culprit = hold(c, lease_c, "z");
+  const LeaseId outer = job("x");
+  for (int i = 0; i < 50; ++i) job("y", outer);
+  job("z", outer);
+  const Explanation why = table.explain_lock("x", 10);
+  CHECK(why.blockers.size() == 3);
+  CHECK(chain_from(culprit, why) == "zx");
+}
+
+TEST_CASE_FIXTURE(ExplainTest, "why: a crowd of readers doesn't hide one whose nested job waits") {
+  crowd("x", 300, Mode::kShared);
+  const Token culprit = hold(b, lease_b, "y");
+  job("y", job("x", {}, Mode::kShared));
+  CHECK(chain_from(culprit, table.explain_lock("x", 200)) == "yx");
 }
