@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lockcore/base/printable_line.h"
 #include "lockcore/locks/validate.h"
 #include "rpc/results/later_fields.h"
 
@@ -296,7 +297,7 @@ void write_fields(JsonWriter& out, const Capacity& capacity) {
 
 void write_error(JsonWriter& out, std::string_view code, std::string_view message,
                  const std::vector<std::pair<std::string, std::string>>& detail) {
-  out.begin_object("error").text("code", code).text("message", message);
+  out.begin_object("error").text("code", code).text("message", base::printable_line(message));
   for (const auto& [name, value] : detail) out.text(name, value);
   out.end_object();
 }

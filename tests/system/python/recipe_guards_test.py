@@ -117,6 +117,14 @@ def test_an_open_latch_is_not_counted_further(session, cell, intrude, name):
     assert cell.get(name + "/.latch/count").version == 2
 
 
+def test_a_foreign_value_in_a_latchs_key_is_escaped_in_the_error(cell, session, name):
+    session.latch(name, 2).count_down()
+    (count,) = [each for each in cell.keys() if name in each.key and each.key.endswith("count")]
+    cell.put(count.key, "two\nlines")
+    with pytest.raises(holdfast.InvalidArgument, match=r"counts from b'two\\nlines'"):
+        session.latch(name, 2).remaining()
+
+
 @pytest.mark.parametrize("at", [1, 2])
 def test_a_latch_that_another_count_has_begun_is_left_alone(session, intrude, name, at):
     other = session.latch(name, 3)

@@ -6,6 +6,7 @@
 
 #include "bindings/cpp/src/api/cell_state.h"
 #include "lockcore/base/assert.h"
+#include "lockcore/base/printable_line.h"
 #include "lockcore/locks/modes.h"
 
 namespace holdfast {
@@ -56,9 +57,10 @@ std::optional<Mode> mode_named(std::string_view name) {
   return std::nullopt;
 }
 
+// A message may quote another user's text, such as a drain's reason. The details stay exact.
 Error::Error(Code code, const std::string& message,
              std::vector<std::pair<std::string, std::string>> detail)
-    : std::runtime_error(message), code_(code), detail_(std::move(detail)) {}
+    : std::runtime_error(base::printable_line(message)), code_(code), detail_(std::move(detail)) {}
 // A copy has a text of its own: ThreadSanitizer can't see how libstdc++ shares one.
 Error::Error(const Error& other) : Error(other.code_, other.what(), other.detail_) {}
 Error& Error::operator=(const Error& other) {

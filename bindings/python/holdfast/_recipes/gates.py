@@ -116,9 +116,9 @@ class Latch(Recipe):
         if count is None:
             return self._n
         if count.value != b"%d" % self._n:
+            stored = count.value.decode() if count.value.isdigit() else repr(count.value[:40])
             raise InvalidArgument(f"all users of the latch {self.name!r} must pass the same n: the "
-                                  f"latch counts from {count.value.decode(errors='replace')}, not "
-                                  f"from {self._n}")
+                                  f"latch counts from {stored}, not from {self._n}")
         return max(self._n - count.version, 0)
 
     def _opened_unseen(self, before: KeyValue | None, revision: int,
