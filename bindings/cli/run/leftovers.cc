@@ -128,6 +128,7 @@ Reach Leftovers::take_stock() {
   if (is_ended({.is_hung_up = had_hangup_})) reach = Reach::session;
   if (is_ended({})) reach = Reach::all;
   for (const ProcessInfo& process : tree_.running()) {
+    if (is_cut_short() || had_hangup_) interrupted_.push_back(process);
     // After a signal, terminating CMD's process group is expected, and isn't reported.
     const bool is_known = is_cut_short() && tree_.is_within(Reach::group, process) &&
                           !contains(awaited_, process) && !contains(crash_readers_, process);
@@ -147,6 +148,11 @@ bool Leftovers::abandons(const ProcessInfo& survivor) const {
 void Leftovers::note_ended(const ProcessInfo& process) {
   const bool may_signal = send_signal(process, 0);
   if (may_signal && !contains(overdue_, process)) ended_.push_back(process);
+}
+
+void Leftovers::note_killed(pid_t pid) {
+  const auto process = std::ranges::find(interrupted_, pid, &ProcessInfo::pid);
+  if (process != interrupted_.end()) killed_.push_back(*process);
 }
 
 void Leftovers::report_wait(const Processes& awaited) {
@@ -209,6 +215,13 @@ void Leftovers::report() const {
     note(context_, "ended what the command left running: " + named(ended_) +
                        (is_by_signal || has_chosen ? "" : advice));
   }
+  if (!killed_.empty()) {
+    note(context_,
+         fmt::format("sent SIGKILL to {}, which outlived the command by more than --kill-grace; "
+                     "if the command is a shell that starts a service, use exec, as in "
+                     "sh -c 'cd DIR && exec SERVICE', so that lockctl waits for it to stop",
+                     named(killed_)));
+  }
   if (kept_.empty()) return;
   if (has_chosen) return context_.verbose("still running without the lock: " + named(kept_));
   note_unless_quiet(
@@ -227,6 +240,7 @@ std::string Leftovers::history_text() const {
   std::erase_if(ended_late, [this](const ProcessInfo& each) { return contains(survivors_, each); });
   add("leftovers were ended", ended_);
   add("leftovers were ended at the bound of the wait", ended_late);
+  add("leftovers were killed after the kill grace", killed_);
   add("waited " + wait_text(waited_) + " for leftovers", long_awaited_);
   add("lockctl could not end", survivors_);
   return text;

@@ -33,6 +33,8 @@ class Leftovers {
   bool are_awaited(std::chrono::nanoseconds waited);
   // Call it after the wait. Records the remaining processes, and returns which ones to terminate.
   Reach take_stock();
+  // Call it for each child that died of the SIGKILL at the end of the kill grace.
+  void note_killed(pid_t pid);
   // Reports the processes that survived SIGKILL: once while lockctl keeps the lock for them, and
   // again if it can no longer keep the lock. After CMD has exited, it also tells the user, once,
   // how to release the lock despite the daemons among them.
@@ -87,6 +89,8 @@ class Leftovers {
   Processes overdue_;
   Processes ended_;  // without the overdue ones
   Processes kept_;
+  Processes interrupted_;  // still running when a signal had stopped CMD, or the wait
+  Processes killed_;       // those in interrupted_ that outlived the kill grace
   Processes survivors_;
 };
 

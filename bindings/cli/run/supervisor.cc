@@ -232,6 +232,11 @@ void Supervisor::forget_steps_after_reload() {
 void Supervisor::reap() {
   int status = 0;
   for (pid_t pid = 0; (pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
+    // The guard may send the SIGKILL first, so only the exit status shows who died of it.
+    const bool is_kill_due = terminated_ && rpc::boottime_now().ns >= kill_at_;
+    if (is_kill_due && WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
+      leftovers_.note_killed(pid);
+    }
     if (pid != leader_ || leader_ended_) continue;  // an orphan, or a helper
     WIFSTOPPED(status) ? on_stopped(WSTOPSIG(status)) : on_ended(status);
   }

@@ -159,6 +159,31 @@ def test_a_reader_that_a_crash_takes_along_is_named(shell, tmp_path, script):
     assert f"(pid {reader})" in ending_of(shell, "job")["note"]
 
 
+def stop_service(shell, script, grace):
+    """Returns what lockctl prints, and its note in the history, when it is stopped by SIGTERM."""
+    job = shell.start("elect", "service", "--ttl", "2m", "--kill-grace", grace, "--",
+                      "sh", "-c", script, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    pid = int(job.stdout.readline())
+    job.terminate()
+    said = job.communicate(timeout=60)[1].replace(f"(pid {pid})", "(its pid)")
+    return said, ending_of(shell, "service")["note"]
+
+
+@pytest.mark.parametrize("wrapper", ["", "setsid"])
+def test_the_sigkill_of_a_service_behind_a_shell_is_reported(shell, wrapper):
+    service = "sh -c 'trap \"\" TERM; echo $$; exec sleep 600'"
+    said, note = stop_service(shell, f"{wrapper} {service}; true", "200ms")
+    assert "sent SIGKILL to sleep (its pid)" in said and "&& exec SERVICE" in said
+    assert "killed after the kill grace: sleep" in note
+
+
+@pytest.mark.parametrize("script, grace", [("{}; true", "20s"), ("exec {}", "200ms")])
+def test_a_service_that_stops_by_itself_is_not_reported(shell, script, grace):
+    service = "bash -c 'trap \"trap : TERM; sleep 1; exit\" TERM; echo $$; sleep 600 & wait'"
+    said, note = stop_service(shell, script.format(service), grace)
+    assert "SIGKILL" not in said and "kill grace" not in note
+
+
 # -- the start -------------------------------------------------------------------------------------
 
 
