@@ -46,7 +46,7 @@ std::string caller_key(const rpc::Proof& proof) {
 
 base::Error error_of_call(const kj::Exception& exception, bool is_relayed) {
   if (auto refused = rpc::read_refused_entry(exception)) return std::move(*refused);
-  const std::string why = exception.getDescription().cStr();
+  const std::string why = rpc::exception_text(exception);
   if (exception.getType() == kj::Exception::Type::UNIMPLEMENTED) {
     return {base::ErrorCode::kUnsupported, "the leader's release is too old for this request", {}};
   }

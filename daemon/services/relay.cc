@@ -107,8 +107,7 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   upstream.place = std::move(place);
   return upstream.opening.wrap(open(upstream, kj::mv(*dialled), context))
       .catch_([context](kj::Exception&& exception) mutable {
-        const base::Error away{
-            base::ErrorCode::kUnavailable, exception.getDescription().cStr(), {}};
+        const base::Error away{base::ErrorCode::kUnavailable, rpc::exception_text(exception), {}};
         rpc::fill_error(rpc::read_refused_entry(exception).value_or(away),
                         context.getResults().initError());
       });

@@ -13,6 +13,7 @@
 #include "rpc/net/connection.h"
 #include "rpc/peer/peer_convert.h"
 #include "rpc/wire/convert.h"
+#include "rpc/wire/proof_convert.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -67,7 +68,7 @@ kj::Promise<void> Joiner::State::run() {
       .timeoutAfter(patience, ask(address, named ? asked_cell : 0))
       .catch_([this, address, end = port.timer().now() + patience](kj::Exception&& error) {
         if (port.timer().now() >= end) patience = kj::min(patience * 2, kLongestAttempt);
-        const std::string why = error.getDescription().cStr();
+        const std::string why = rpc::exception_text(error);
         trouble(why.starts_with(address.text()) ? why : address.text() + ": " + why);
       })
       .then([this, named]() -> kj::Promise<void> {

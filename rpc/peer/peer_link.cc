@@ -19,10 +19,6 @@ namespace holdfast::rpc {
 
 namespace {
 
-std::string what(const kj::Exception& error) {
-  return error.getDescription().cStr();
-}
-
 // For people: KJ_REQUIRE would say it in the words of the code.
 [[noreturn]] void fail(const std::string& why) {
   kj::throwFatalException(
@@ -209,7 +205,7 @@ void PeerLink::State::open_channel(bool is_two_way) {
 }
 
 void PeerLink::State::ended(const kj::Exception* error) {
-  std::string why = error == nullptr ? "the connection was closed" : what(*error);
+  std::string why = error == nullptr ? "the connection was closed" : exception_text(*error);
   if (const auto refused = error != nullptr ? read_refused_entry(*error) : std::nullopt) {
     why = refused->message;
     pause_ms = kMaxRedialMs;

@@ -38,16 +38,22 @@ TlsMode read_tls_mode(wire::peer::TlsMode mode) {
   return mode <= wire::peer::TlsMode::REQUIRED ? static_cast<TlsMode>(mode) : TlsMode::kUnknown;
 }
 
+std::string exception_text(const kj::Exception& exception) {
+  constexpr std::string_view kRemote = "remote exception: ";
+  std::string_view text = exception.getDescription().cStr();
+  while (text.starts_with(kRemote)) text.remove_prefix(kRemote.size());
+  return std::string(text);
+}
+
 kj::Exception refused_entry(base::ErrorCode code, const std::string& why) {
   const std::string text = std::string(base::error_code_name(code)) + ": " + why;
   return {kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(text.c_str())};
 }
 
 std::optional<base::Error> read_refused_entry(const kj::Exception& exception) {
-  constexpr std::string_view kRemote = "remote exception: ";
   constexpr std::string_view kColon = ": ";
-  std::string_view text = exception.getDescription().cStr();
-  while (text.starts_with(kRemote)) text.remove_prefix(kRemote.size());
+  const std::string description = exception_text(exception);
+  const std::string_view text = description;
   for (const auto code : {base::ErrorCode::kUnauthenticated, base::ErrorCode::kPermissionDenied}) {
     const std::string_view name = base::error_code_name(code);
     if (!text.starts_with(name) || !text.substr(name.size()).starts_with(kColon)) continue;

@@ -18,6 +18,9 @@ Proof read_caller(wire::Caller::Reader from);
 wire::peer::TlsMode wire_tls_mode(TlsMode mode);
 TlsMode read_tls_mode(wire::peer::TlsMode mode);
 
+// The exception's description, without the prefix that Cap'n Proto adds at each RPC hop.
+std::string exception_text(const kj::Exception& exception);
+
 // The exception that rejects a connection because of its identity: `code` is unauthenticated or
 // permissionDenied. Its type is DISCONNECTED, so that older clients show the message unchanged.
 kj::Exception refused_entry(base::ErrorCode code, const std::string& why);

@@ -15,6 +15,7 @@
 #include "rpc/limits.h"
 #include "rpc/peer/peer_convert.h"
 #include "rpc/results/from_wire.h"
+#include "rpc/wire/proof_convert.h"
 #include "tests/unit/rpc/samples.h"
 
 namespace holdfast::rpc {
@@ -496,6 +497,12 @@ TEST_CASE("convert: no damage to a message does more than have it refused") {
     const size_t kept = words.size() - (samples.below(4) == 0 ? samples.below(words.size()) : 0);
     kj::runCatchingExceptions([&] { read_as_everything(words.slice(0, kept)); });
   }
+}
+
+TEST_CASE("convert: the text of a relayed exception has no prefix of Cap'n Proto") {
+  const kj::Exception relayed(kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__,
+                              kj::str("remote exception: remote exception: not yet"));
+  CHECK(exception_text(relayed) == "not yet");
 }
 
 }  // namespace holdfast::rpc

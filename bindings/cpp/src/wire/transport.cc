@@ -6,6 +6,7 @@
 #include "bindings/cpp/src/wire/infos.h"
 #include "lockcore/base/lease_text.h"
 #include "rpc/wire/convert.h"
+#include "rpc/wire/proof_convert.h"
 
 namespace holdfast::client {
 
@@ -15,10 +16,6 @@ constexpr uint64_t kSnapshotReadBytes = 512 * 1024;
 // A smaller part of a message is no progress: any status answer may come in two packets.
 constexpr size_t kLeastProgressBytes = 4096;
 constexpr uint64_t kFlightMask = (1u << 24) - 1;  // of a RequestId: the core's op slot
-
-std::string text_of(const kj::Exception& error) {
-  return std::string(error.getDescription().begin(), error.getDescription().end());
-}
 
 // Of all in a request that its caller can make long.
 template <class Body>
@@ -202,7 +199,8 @@ void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception&
   switch (error.getType()) {
     case kj::Exception::Type::DISCONNECTED: return;  // the link's own end is reported once for all
     case kj::Exception::Type::OVERLOADED:
-      add_event(Arrived{id, base::Error{base::ErrorCode::kUnavailable, text_of(error), {}}});
+      add_event(
+          Arrived{id, base::Error{base::ErrorCode::kUnavailable, rpc::exception_text(error), {}}});
       return;
     case kj::Exception::Type::UNIMPLEMENTED:
       add_event(Arrived{id, CallFailed{Code::unsupported,
@@ -210,7 +208,7 @@ void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception&
                                        "request: upgrade the cell"}});
       return;
     case kj::Exception::Type::FAILED:
-      add_event(Arrived{id, CallFailed{Code::internal, text_of(error)}});
+      add_event(Arrived{id, CallFailed{Code::internal, rpc::exception_text(error)}});
   }
 }
 

@@ -77,7 +77,7 @@ void Transport::connect(const Effects::Connect& wanted) {
                   .eagerlyEvaluate([this, id, &link](kj::Exception&& error) {
                     link.is_heard = false;
                     link.race.reset();
-                    Disconnected gone{id, error.getDescription().cStr()};
+                    Disconnected gone{id, rpc::exception_text(error)};
                     if (const auto refused = rpc::read_refused_entry(error)) {
                       gone.refusal = to_failure(*refused);
                     }
