@@ -25,13 +25,18 @@ void tell_notices(const node::Effects& fx) {
 }
 
 void NodeNews::tell_role(const node::Node& node, const node::Effects& fx) {
-  if (!fx.stepped_down && !fx.paxos.role_changed && !fx.became_active) return;
   const paxos::Replica& replica = node.replica();
+  const bool was_handing_over = std::exchange(is_handing_over_, replica.handing_over().has_value());
+  if (!fx.stepped_down && !fx.paxos.role_changed && !fx.became_active) return;
   if (replica.leader() && last_led_.node && last_led_.node != replica.leader()) ++new_leaders_;
   if (replica.leader() && std::exchange(last_led_, replica.ballot()) != replica.ballot())
     ++leader_changes_;
   const std::string ballot = base::ballot_text(replica.ballot());
-  if (fx.stepped_down) log_warn("no longer leading", {{"ballot", ballot}});
+  if (fx.stepped_down) {
+    // If a fault interrupted the transfer, the replica has warned of it.
+    const LogLevel level = was_handing_over ? LogLevel::kInfo : LogLevel::kWarn;
+    log(level, "no longer leading", {{"ballot", ballot}});
+  }
   if (fx.paxos.role_changed) {
     std::string role =
         fmt::format("{} {} {}", paxos::role_name(replica.role()), ballot, replica.leader().value);

@@ -26,6 +26,7 @@ class NodeNews {
   std::string told_role_;
   std::string told_waiting_for_;
   bool told_founded_ = false;
+  bool is_handing_over_ = false;  // as of the last turn
 };
 
 }  // namespace holdfast::daemon

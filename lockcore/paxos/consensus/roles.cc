@@ -70,8 +70,20 @@ void Roles::step_down(std::string_view why, base::Instant now, Effects& fx) {
   if (is(Role::kLeader)) {
     fx.warn(fmt::format("stepped down as leader of ballot {}: {}", base::ballot_text(own_ballot_),
                         why));
-    followed_at_ = followed_at(now);
   }
+  become_follower(now);
+}
+
+void Roles::yield_to(const base::Ballot& higher, std::string_view why, base::Instant now,
+                     Effects& fx) {
+  if (!is(Role::kLeader) || leading_->transfers_to() != higher.node) return step_down(why, now, fx);
+  fx.info(fmt::format("node {} is taking over as leader, with ballot {}", higher.node.value,
+                      base::ballot_text(higher)));
+  become_follower(now);
+}
+
+void Roles::become_follower(base::Instant now) {
+  if (is(Role::kLeader)) followed_at_ = followed_at(now);
   if (!is(Role::kFollower)) timer_.restart(now);
   role_ = Role::kFollower;
   own_ballot_ = leader_ballot_ = {};
@@ -83,7 +95,7 @@ void Roles::follow(const Peer& leader, const base::Ballot& ballot, base::Instant
   HF_ASSERT(ballot >= acceptor_.promised());
   if (ballot < leader_ballot_) return;  // a late message from an older leader; don't follow it
   if (ballot != leader_ballot_) {
-    step_down(fmt::format("saw the higher ballot {}", base::ballot_text(ballot)), now, fx);
+    yield_to(ballot, fmt::format("saw the higher ballot {}", base::ballot_text(ballot)), now, fx);
     leader_ballot_ = ballot;
     last_followed_ = std::max(last_followed_, ballot);
     timer_.on_leader_found();

@@ -47,6 +47,8 @@ class Roles {
   void become_leader(const EntriesBySlot& reported, base::Instant now, Effects& fx);
   // Becomes a follower without a leader. A leader logs `why`.
   void step_down(std::string_view why, base::Instant now, Effects& fx);
+  // Steps down because of a higher ballot. That is no warning if it completes a transfer (P7).
+  void yield_to(const base::Ballot& higher, std::string_view why, base::Instant now, Effects& fx);
   // Follows the sender of a leader's message. `ballot` must not be below this node's promise.
   void follow(const Peer& leader, const base::Ballot& ballot, base::Instant now, Effects& fx);
   // Clears the leader that this follower no longer hears from.
@@ -111,6 +113,8 @@ class Roles {
   void check_invariants() const;
 
  private:
+  void become_follower(base::Instant now);
+
   const base::Ballot& binding_promise() const;
 
   const Options& options_;

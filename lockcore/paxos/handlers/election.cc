@@ -171,7 +171,8 @@ void on_reject(ReplicaState& s, const Reject& message, Effects& fx) {
   s.acceptor.note_ballot(message.promised);
   const base::Ballot& own = s.roles.own_ballot();
   if (s.roles.has_own_ballot() && message.ballot == own && message.promised > own) {
-    s.roles.step_down(
+    s.roles.yield_to(
+        message.promised,
         "another node promised the higher ballot " + base::ballot_text(message.promised), s.now,
         fx);
     s.timer.on_outbid();

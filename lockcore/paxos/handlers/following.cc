@@ -44,7 +44,8 @@ void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effec
   const bool may_promise = s.mending.may_promise(message, s.log);  // P11
   if (!may_promise && !is_reminder && !HF_MUTANT(promises_while_mending)) return;
   if (message.ballot > s.acceptor.promised()) {
-    s.roles.step_down("promised the higher ballot " + base::ballot_text(message.ballot), s.now, fx);
+    s.roles.yield_to(message.ballot,
+                     "promised the higher ballot " + base::ballot_text(message.ballot), s.now, fx);
     s.acceptor.promise(message.ballot);
   } else if (s.roles.leader_ballot() == message.ballot) {
     return;  // a late duplicate: the sender already leads in this ballot

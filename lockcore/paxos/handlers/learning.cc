@@ -46,9 +46,10 @@ bool learn(ReplicaState& s, const std::string& source, std::vector<base::Entry> 
     if (slot != s.log.chosen_upto().next() || slot > s.log.window_end()) break;
     s.acceptor.note_ballot(entry.ballot);
     if (deposes_us(s, entry)) {
-      s.roles.step_down(fmt::format("the higher ballot {} has committed an entry",
-                                    base::ballot_text(entry.ballot)),
-                        s.now, fx);
+      s.roles.yield_to(entry.ballot,
+                       fmt::format("the higher ballot {} has committed an entry",
+                                   base::ballot_text(entry.ballot)),
+                       s.now, fx);
     }
     if (s.log.learn(std::move(entry))) continue;
     s.fail(fmt::format("slot {} has a different value on this node than {} has committed: the "

@@ -42,6 +42,8 @@ TEST_CASE("paxos: a leader hands over, and the next one leads without having ask
   CHECK(cell[2].role() == Role::kLeader);
   CHECK(cell[2].ballot() > before);
   CHECK(cell[1].role() == Role::kFollower);
+  CHECK(told(cell, 1, "node 2 is taking over as leader"));
+  CHECK_FALSE(told(cell, 1, "stepped down"));
   cell.announce(2);
   cell.settle();
   CHECK(cell[1].leader() == NodeId{2});
