@@ -81,7 +81,8 @@ void print_own_clock(Output& out, const CellStatus& status, int64_t asked_ms) {
 void print_findings(Output& out, const CellStatus& status) {
   const std::vector<Finding> findings = with_open_cell_once(findings_of(status));
   for (size_t i = 0; i < findings.size(); ++i) {
-    out.sentence(printable(findings[i].severity + ": " + findings[i].message));
+    out.sentence(printable(
+        fmt::format("{}: {} [{}]", findings[i].severity, findings[i].message, findings[i].code)));
     if (i + 1 < findings.size() && findings[i + 1].advice == findings[i].advice) continue;
     out.sentence("  " + printable(findings[i].advice));
   }

@@ -85,7 +85,8 @@ void add_status(Verbs& verbs) {
   CLI::App* app =
       verbs.add("status", "Show the cell's nodes, their health, and any problems",
                 "The first line shows the cell's ID, and how many more voters may fail before it\n"
-                "loses its majority. Findings (problems, with advice) follow the table.\n"
+                "loses its majority. Findings (problems, with advice) follow the table. The\n"
+                "manual's troubles.md has a section for each finding's [code].\n"
                 "\nLAG is the number of log entries that a node hasn't applied yet. CLOCK is how\n"
                 "much faster its clock runs than the leader's. Exit 69 if there is no leader, and\n"
                 "1 if the endpoints belong to more than one cell; each cell is then shown\n"

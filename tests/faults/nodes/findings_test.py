@@ -114,7 +114,8 @@ class Clinic(WatchedCell):
         finding = finding_in(status, code, node)
         assert finding["advice"].endswith(".")
         checked = self.lockctl("status", "--check")
-        assert re.search(f"^{finding['severity']}: {words_of(finding)}", checked.stdout, re.M)
+        line = rf"^{finding['severity']}: {words_of(finding)}.* \[{code}]$"
+        assert re.search(line, checked.stdout, re.M)
         assert finding["advice"] in checked.stdout
         if finding["severity"] != "note" or "disk that is slow" not in checked.stdout:
             assert checked.returncode == (finding["severity"] != "note" or bool(also))
