@@ -96,8 +96,8 @@ kj::Promise<rpc::Proof> Gate::greet_by_tls(
 
 std::string Gate::refuse_channel(rpc::Proof::Channel channel) const {
   if (channel != rpc::Proof::Channel::kPlain || mode_ != rpc::TlsMode::kRequired) return {};
-  return "this node requires TLS: give the client the cell's CA and a certificate (--cacert, "
-         "--cert and --key, or client.toml)";
+  return "this node requires TLS: give the client the cell's CA and a certificate (set "
+         "HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY)";
 }
 
 void Gate::tell_refusal(const std::string& peer, const std::string& why) {

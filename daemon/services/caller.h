@@ -48,7 +48,8 @@ inline void blame_expired_ca(base::Error& error) {
   if (error.code != base::ErrorCode::kUnauthenticated) return;
   error.message =
       "the CA that signed this client's certificate has expired, so the client can keep and "
-      "release its locks, but can't acquire new ones. Replace the CA: see docs/security.md";
+      "release its locks, but can't acquire new ones. Replace the CA: see "
+      "/usr/share/doc/holdfast/manual/security.md";
 }
 
 }  // namespace holdfast::daemon

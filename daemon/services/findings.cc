@@ -140,8 +140,8 @@ std::string joining_advice(const Facts& facts) {
   if (facts.is_id_in_use) {
     return fmt::format(
         "The cell already has a node {}. If that node has lost its data, replace it under a new "
-        "ID: see docs/membership.md or docs/kubernetes.md. Otherwise, see the node's log for the "
-        "reason.",
+        "ID: see membership.md or kubernetes.md in /usr/share/doc/holdfast/manual. Otherwise, "
+        "see the node's log for the reason.",
         facts.self.value);
   }
   return fmt::format(
@@ -235,7 +235,7 @@ void judge_links(const Facts& facts, Verdicts& out) {
     if (is_silent && !link.view.refusal.empty()) {
       out.of_member(peer, kNodeRefused, "is away: refused: " + link.view.refusal,
                     "Fix the cause of the refusal. If the node has lost its data, replace it under "
-                    "a new ID: see docs/membership.md.")
+                    "a new ID: see /usr/share/doc/holdfast/manual/membership.md.")
           .peer = peer;
     } else if (is_silent || keeps_failing(link)) {
       std::string why = link.why_away.empty() ? "no messages are arriving" : link.why_away;
@@ -373,7 +373,8 @@ void judge_damage(const Facts& facts, Verdicts& out) {
   if (disk.state_is_damaged && !has_other_voters(facts)) {
     out.of_node(kOnlyStateDamaged, "has a damaged state.db, and no other voter to repair it" + what,
                 "Don't restart it: it is serving from memory, and won't start again. Let running "
-                "jobs finish, then restore the latest backup: see docs/backup.md.");
+                "jobs finish, then restore the latest backup: see "
+                "/usr/share/doc/holdfast/manual/backup.md.");
   } else if (disk.state_is_damaged) {
     out.of_node(kStateDamaged, "has a damaged state.db" + what,
                 "The node repairs itself once the other voters form a majority without it, so keep "
@@ -478,7 +479,7 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
               fmt::format("needs a new certificate: its certificate or its CA {} on {}",
                           left_ms < 0 ? "expired" : "expires", rpc::utc_text(*due_ms)),
               "Replace the certificate, and any client certificates of the same age: see "
-              "docs/security.md.");
+              "/usr/share/doc/holdfast/manual/security.md.");
 }
 
 constexpr FindingKind kOpenCell{
@@ -498,7 +499,7 @@ void judge_access(const Facts& facts, Verdicts& out) {
                             requires_tls                          ? "rules"
                             : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
                                                                   : "TLS and rules"),
-                "Set up TLS and access rules: see docs/security.md.");
+                "Set up TLS and access rules: see /usr/share/doc/holdfast/manual/security.md.");
   } else if (may_be_open && !requires_tls) {
     out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",
                 "Set tls = \"required\".");

@@ -94,7 +94,9 @@ void add_findings(MetricPage& page, const std::vector<Verdict>& found) {
   std::set<std::pair<std::string, std::string>> kinds;  // several links may be down
   for (const Verdict& verdict : found)
     kinds.emplace(verdict.finding.code, verdict.finding.severity);
-  page.gauge("finding", "1: this node reports this finding. docs/troubles.md has the codes.");
+  page.gauge("finding",
+             "1: this node reports this finding. "
+             "/usr/share/doc/holdfast/manual/troubles.md has the codes.");
   for (const auto& [code, severity] : kinds) page.add({{"code", code}, {"severity", severity}}, 1);
   page.gauge("disk_stalled", "1: a write has been under way for too long.",
              kinds.contains({"disk_stalled", rpc::severity::kCritical}));

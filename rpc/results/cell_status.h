@@ -38,7 +38,8 @@ constexpr const char* kFullNodeAdvice =
 constexpr const char* kNobodyListens = "Connection refused";
 constexpr const char* kBanRefusal = " is banned";
 constexpr const char* kBannedNodeAdvice =
-    "Give the banned node a new certificate (see docs/security.md), or remove it from the cell.";
+    "Give the banned node a new certificate (see /usr/share/doc/holdfast/manual/security.md), "
+    "or remove it from the cell.";
 
 // A finding as its node reports it.
 struct NodeFinding {

@@ -29,7 +29,8 @@ class OlderFindings {
   explicit OlderFindings(uint64_t node) : node_(node) {}
 
   NodeFinding& of_cell(const char* code, const char* grade, std::string message) {
-    const std::string advice = fmt::format("See {} in docs/troubles.md.", code);
+    const std::string advice =
+        fmt::format("See {} in /usr/share/doc/holdfast/manual/troubles.md.", code);
     return found.emplace_back(NodeFinding{{code, grade, 0, std::move(message), advice}});
   }
   // Adds a finding whose message is "node N" followed by `text`.

@@ -99,10 +99,11 @@ void BackupFile::require_room(uint64_t size) const {
                                           replaced + 2 * store::reserve_bytes(room.size));
   const uint64_t there = room.free + bytes_freed_with(draft_) + replaced;
   if (room.size == 0 || there >= needed) return;
-  throw Failure(kExitLimit, "resourceExhausted",
-                path_ +
-                    ": not saved: the backup would leave this disk low on space. Delete "
-                    "older backups, or use a larger disk; see docs/disks.md");
+  throw Failure(
+      kExitLimit, "resourceExhausted",
+      path_ +
+          ": not saved: the backup would leave this disk low on space. Delete "
+          "older backups, or use a larger disk; see /usr/share/doc/holdfast/manual/disks.md");
 }
 
 void BackupFile::write(uint64_t offset, std::string bytes) {

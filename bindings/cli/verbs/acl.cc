@@ -151,7 +151,7 @@ void add_list(Verbs& verbs, CLI::App* group) {
     table.print(context.out);
     if (!rules.enabled)
       note_unless_quiet(context,
-                        "the rules don't count yet: run `lockctl acl enable` to enforce them");
+                        "access rules are disabled: run `lockctl acl enable` to enforce them");
     return kExitDone;
   });
 }
@@ -270,6 +270,7 @@ void add_enable(Verbs& verbs, CLI::App* group) {
       return kExitNo;
     }
     cell.enable_rules(true);
+    note_unless_quiet(context, "access rules are enabled");
     return kExitDone;
   });
 }

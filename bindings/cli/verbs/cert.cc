@@ -129,7 +129,7 @@ Issued read_ca(const CertOptions& options) {
     throw rpc::TlsFileError(
         fmt::format("the CA in '{}' expired on {}, so certificates that it signs would be "
                     "invalid: create a new CA with `lockctl cert ca --out DIR`, and "
-                    "rotate it as described in docs/security.md",
+                    "rotate it as described in /usr/share/doc/holdfast/manual/security.md",
                     directory.string(), rpc::utc_text(end_ms)));
   }
   return ca;
@@ -274,13 +274,13 @@ Action reading_files(Action action) {
 }
 
 void add_cert(Verbs& verbs) {
-  CLI::App* group =
-      verbs.add_group("cert", "Create and show certificates for mTLS",
-                      "These commands work offline. Any other CA works as well: see docs/tls.md.\n"
-                      "\nExample:\n"
-                      "  lockctl cert ca\n"
-                      "  lockctl cert node node1.example.org\n"
-                      "  lockctl cert client alice --group billing");
+  CLI::App* group = verbs.add_group("cert", "Create and show certificates for mTLS",
+                                    "These commands work offline. Any other CA works as well: see\n"
+                                    "/usr/share/doc/holdfast/manual/tls.md.\n"
+                                    "\nExample:\n"
+                                    "  lockctl cert ca\n"
+                                    "  lockctl cert node node1.example.org\n"
+                                    "  lockctl cert client alice --group billing");
   CLI::App* app = verbs.add_under(
       group, "ca", "Create a cell's CA: ca.crt and ca.key",
       "Every node and client gets ca.crt. Keep ca.key away from all of them: whoever\n"

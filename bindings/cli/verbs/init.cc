@@ -83,7 +83,7 @@ void check_folders_are_new(const InitOptions& options, const Founders& founders)
         kExitNo, "conflict",
         fmt::format(
             "'{}' exists already, and nothing was written. For another cell, choose another "
-            "directory with --out; to add a node, see docs/membership.md",
+            "directory with --out; to add a node, see /usr/share/doc/holdfast/manual/membership.md",
             options.folder(name)));
   }
 }
@@ -223,7 +223,8 @@ int init_cell(Context& context, const InitOptions& options) {
   print_commands(out, "Enable access control. Until then, every client has full access:",
                  securing_commands(options, founders));
   out.line("");
-  out.line("docs/production.md goes on to cover clients, monitoring and backups.");
+  out.line(
+      "For clients, monitoring and backups, see /usr/share/doc/holdfast/manual/production.md.");
   return kExitDone;
 }
 
@@ -236,8 +237,8 @@ void add_init(Verbs& verbs) {
                 "Writes DIR/ca, DIR/HOST with holdfastd.toml for each host, and DIR/NAME with\n"
                 "client.toml for the administrator. Each directory includes its certificates, and\n"
                 "can be copied anywhere. Prints the commands that start the cell;\n"
-                "docs/production.md explains them. lockctl contacts no host. If one of the\n"
-                "directories exists, lockctl writes nothing and exits 1.\n"
+                "/usr/share/doc/holdfast/manual/production.md explains them. lockctl contacts no\n"
+                "host. If one of the directories exists, lockctl writes nothing and exits 1.\n"
                 "\nExample:\n"
                 "  lockctl init lock1 lock2 lock3");
   add_texts(app, "HOST", options->hosts,

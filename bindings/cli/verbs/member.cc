@@ -83,7 +83,7 @@ void remind_of_ban(const Context& context, const CellStatus& before, uint64_t id
                   id,
                   is_shared
                       ? "other nodes use it too, so give them new certificates first, and then"
-                      : "unless a new node will reuse it,",
+                      : "unless a new node will reuse it, such as the same host under a new ID,",
                   certificate));
 }
 
@@ -179,12 +179,12 @@ std::vector<std::string> start_advice(const Named& next, const Membership& membe
     if (member.id != next.id) others += (others.empty() ? "" : ",") + member.address;
   }
   return {
-      fmt::format("node {0} is a learner; if it isn't running yet, start it with an empty "
-                  "data directory: holdfastd --id {0} --listen {1} --join {2}",
+      fmt::format("node {0} is a learner; unless you have already started it with `join`, start "
+                  "it with an empty data directory: holdfastd --id {0} --listen {1} --join {2}",
                   next.id, next.address, others),
-      fmt::format("if the new node was installed from the Debian package, remove `cluster` from "
-                  "/etc/holdfast/holdfastd.toml, set id = {}, advertise = \"{}\" and join = "
-                  "\"{}\" there, and run: systemctl restart holdfastd",
+      fmt::format("if you haven't, and it was installed from the Debian package, instead remove "
+                  "`cluster` from /etc/holdfast/holdfastd.toml, set id = {}, advertise = \"{}\" "
+                  "and join = \"{}\" there, and run: systemctl restart holdfastd",
                   next.id, next.address, others)};
 }
 

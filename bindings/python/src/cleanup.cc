@@ -54,7 +54,8 @@ void Cleanup::start() {
 void Cleanup::send() {
   if (!session_.alive()) {
     const std::string cause = session_.loss_cause();
-    const Error over(Code::lease_lost, "the session is over" + (cause.empty() ? "" : ": " + cause));
+    const Error over(Code::lease_lost,
+                     "the session is closed or has expired" + (cause.empty() ? "" : ": " + cause));
     return finish({}, &over);
   }
   auto on_answer = [self = shared_from_this()](std::optional<TxnResult> result,

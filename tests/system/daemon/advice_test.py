@@ -7,12 +7,13 @@ and first_start_test.py; and the manual's procedures in procedures_test.py.
 
 import json
 import os
+import re
 import shutil
 import sqlite3
 
 import pytest
 
-from cell import Cell
+from cell import ROOT, Cell
 
 OLDER = "tests/harness/older_holdfastd"
 REFUSED = 78
@@ -200,3 +201,12 @@ def test_a_directory_that_its_user_owns(cell):
     for path in (data, *data.iterdir()):
         os.chown(path, 65534, 65534)
     works(cell)
+
+
+def test_messages_name_pages_that_an_installed_host_has():
+    strings = "\n".join(text for part in ("bindings/cli", "bindings/cpp/src", "daemon", "rpc")
+                        for pattern in ("*.cc", "*.h") for source in (ROOT / part).rglob(pattern)
+                        for text in re.findall(r'".*"', source.read_text("utf-8")))
+    assert re.findall(r"docs/\S+\.md", strings) == []
+    pages = set(re.findall(r"/usr/share/doc/holdfast/manual/(\S+\.md)", strings))
+    assert "membership.md" in pages and pages <= set(os.listdir(ROOT / "docs"))

@@ -51,6 +51,12 @@ def test_status_warns_once_of_timers_that_do_not_fit(alice):
              lambda: alice.run("status").stdout, 60)
 
 
+def test_status_shows_the_code_of_each_finding(alice):
+    wait_for(lambda: re.search(r"^warning: timers don't fit: .* \[timers_differ]$",
+                               alice.run("status").stdout, re.M),
+             lambda: alice.run("status").stdout, 60)
+
+
 def test_sizes_that_the_caller_may_not_see_are_dashes(cell, folder, alice):
     def sizes(shell):
         header, row = shell.run("status", "-v").stdout.splitlines()[1:3]
@@ -58,7 +64,10 @@ def test_sizes_that_the_caller_may_not_see_are_dashes(cell, folder, alice):
 
     assert alice.code("acl", "set", "alice", "", "admin") == 0
     assert alice.code("acl", "set", "guest", "sandbox/", "use") == 0
-    wait_for(lambda: alice.code("acl", "enable") == 0, "the rules count", 60)
+    assert "access rules are disabled" in alice.run("acl", "ls").stderr
+    wait_for(lambda: "access rules are enabled" in alice.run("acl", "enable").stderr,
+             "the rules are enabled", 60)
+    assert "disabled" not in alice.run("acl", "ls").stderr
     with shell_of(cell, folder, "guest") as guest:
         wait_for(lambda: sizes(guest) == ["-"] * 3, lambda: sizes(guest))
     assert "-" not in sizes(alice)
@@ -77,3 +86,12 @@ def test_the_removal_of_a_node_reminds_of_the_ban(cell, folder, alice):
     cell.kill(3)
     assert f"ban it: lockctl acl set {own} '' none" in remove(3)
     assert "other nodes use it too" in remove(2)
+
+
+def test_a_requested_transfer_is_logged_without_a_warning():
+    with Cell(nodes=3, args=["--election", "3s"]) as cell:
+        old = cell.nodes[cell.wait_leader()]
+        cell.change("leader", "transfer")
+        wait_for(lambda: old.logged("no longer leading"), "the old leader steps down")
+        lines = [old.logged(words)[-1] for words in ("taking over as leader", "no longer leading")]
+        assert [line["level"] for line in lines] == ["info", "info"]

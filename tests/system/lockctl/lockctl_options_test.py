@@ -56,6 +56,7 @@ def test_a_replacement_that_never_comes_is_waited_for_as_long_as_was_said(cell, 
     nobody = f"2={own_address()}:7440"
     done = shell.run("member", "replace", "1", nobody, "--wait", "300ms", timeout=20)
     assert done.returncode == NO, done.stderr
+    assert "unless you have already started it" in done.stderr
     members = cell.members()
     assert (members[1]["voter"], members[2]["voter"]) == (True, False)
 

@@ -132,7 +132,8 @@ def test_a_name_that_could_be_taken_for_another_is_refused(closed, subject, word
 
 def test_refusals_come_at_once_and_say_why(closed, ca):
     cell, own = closed
-    assert "requires TLS" in refusal(cell.endpoints)
+    in_plaintext = refusal(cell.endpoints)
+    assert "requires TLS" in in_plaintext and "HOLDFAST_CACERT" in in_plaintext
     foreign = ca.client("mallory")
     assert "node's cacert" in refusal(
         cell.endpoints, *flags(holdfast.TLS(own.file, foreign.cert, foreign.key)))

@@ -226,7 +226,8 @@ OpenedLease Session::detach() {
   state_->cell->check_fork();
   if (!state_->certainty->end()) {
     const std::string cause = state_->closed ? "" : loss_cause();
-    throw Error(Code::lease_lost, client::with_cause("the session is over", cause));
+    throw Error(Code::lease_lost,
+                client::with_cause("the session is closed or has expired", cause));
   }
   state_->closed = true;
   detail::CallEnd end;

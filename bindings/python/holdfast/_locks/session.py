@@ -261,7 +261,7 @@ class Session(Holdings):
 
     def _must_live(self) -> None:
         if self._is_over:
-            raise self._over("the session is over")
+            raise self._over("the session is closed or has expired")
 
     def _over(self, message: str) -> LeaseLost:
         """The error for a call on a session that is lost or closed."""

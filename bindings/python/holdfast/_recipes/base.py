@@ -110,8 +110,8 @@ class Recipe:
         """Raises LeaseLost if the session is over. This is a local check."""
         lease = self._session.lease  # raises Forked in a child
         if self._session._is_over:
-            raise self._session._over(f"the session with lease {lease} is over, so this "
-                                      f"{self._kind} can't be used")
+            raise self._session._over(f"the session with lease {lease} is closed or has expired, "
+                                      f"so this {self._kind} can't be used")
 
     def _renew(self) -> Steps[None]:
         """Renews the lease, and raises LeaseLost if the cell no longer has it."""

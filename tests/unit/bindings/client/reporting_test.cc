@@ -77,7 +77,7 @@ TEST_CASE_FIXTURE(Reporting, "client log: an outage names each endpoint's error"
     release(2, session, 7);
     CHECK(message(2) == "lost lock 'l': " + cause);
     acquire(3, session, 0);
-    CHECK(message(3) == "the session is over: " + cause);
+    CHECK(message(3) == "the session is closed or has expired: " + cause);
   }
 }
 

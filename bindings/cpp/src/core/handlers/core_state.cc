@@ -10,8 +10,8 @@ std::string CoreState::with_outage(const std::string& message) const {
 
 Session* CoreState::living(SessionId id, Ref ref, Effects& fx) {
   if (Session* session = sessions.find_alive(id)) return session;
-  fx.complete(ref,
-              Failure{Code::lease_lost, with_cause("the session is over", causes.of_loss(id))});
+  fx.complete(ref, Failure{Code::lease_lost,
+                           with_cause("the session is closed or has expired", causes.of_loss(id))});
   return nullptr;
 }
 
