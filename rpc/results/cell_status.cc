@@ -277,12 +277,17 @@ class FindingMerge {
       if (moved.code != "node_moved" || moved.node != node.id) continue;
       return {"node_unreachable", severity::kWarning, node.id, moved.message, moved.advice};
     }
+    std::string advice = "Start the node, or check the network. If it exited, see its log.";
+    // Only a leader can change the membership.
+    if (has_leader_) {
+      advice +=
+          " If it has moved or is permanently lost, use `lockctl member update` or "
+          "`lockctl member replace`: see /usr/share/doc/holdfast/manual/membership.md.";
+    }
     return {"node_unreachable", severity::kWarning, node.id,
             node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
                               : fmt::format("node {} is unreachable: {}", node.id, node.away),
-            "Start the node, or check the network. If it exited, see its log. If it has moved or "
-            "is permanently lost, use `lockctl member update` or `lockctl member replace`: see "
-            "docs/membership.md."};
+            advice};
   }
 
   void add_link(uint64_t from, const NodeFinding& link) {
