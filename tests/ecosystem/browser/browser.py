@@ -72,6 +72,7 @@ class Browser:
     def open(self, address, **query):
         self.driver.get(f"http://{address.removeprefix('http://').rstrip('/')}/"
                         + (f"?{urllib.parse.urlencode(query)}" if query else ""))
+        self.ask("performance.setResourceTimingBufferSize(10000)")  # for requests()
 
     def ask(self, expression):
         return self.driver.execute_script(f"return {expression}")
@@ -85,6 +86,19 @@ class Browser:
             text = self.ask("document.body.innerText")
             return all(piece in text for piece in pieces) and text
         return wait_for(shown, lambda: f"{pieces} in {self.texts('main')} {self.errors()}", 60, 0.2)
+
+    def requests(self):
+        """The page's API requests so far, each as its route with the query, and its size."""
+        entries = self.ask("""performance.getEntriesByType("resource")
+            .map((each) => [each.name, each.decodedBodySize])""")
+        return [(url.partition("/v1/")[2], size) for url, size in entries if "/v1/" in url]
+
+    def wait_refresh(self):
+        """Returns once the page has shown data that it requested after this call."""
+        def refreshes():
+            return sum(route == "status?" for route, _ in self.requests())
+        before = refreshes()
+        wait_for(lambda: refreshes() >= before + 2, "two refreshes have begun", 60, 0.2)
 
     def check_readable(self):
         """The page has its heading, and enough contrast in light and in dark."""

@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import math
 import re
 import subprocess
 import urllib.parse
@@ -13,6 +14,7 @@ import pages
 from browser import Browser, is_installed, worker
 from cell import ROOT, binary, wait_for
 from cell_fixtures import cell_fixture
+from http_api import Api
 from secured import Ca, SecuredCell, flags
 from shell import Shell
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
@@ -23,7 +25,11 @@ SOURCE = ROOT / "daemon/http/console"
 MARKUP = "<img src=x onerror=document.title=1>"
 SHELL_WORDS = "-it's \"$(touch ran)\" `touch ran` a/../b?c#d&e+f"
 
+FILTER = "css selector", "input[name=filter]"
+BACKSPACE = "\ue003"
+
 well = cell_fixture(nodes=3, scope="module")
+single = cell_fixture(nodes=1)
 
 
 @pytest.fixture(name="browser", scope="module")
@@ -43,6 +49,24 @@ def blank_page(browser):
 def codes(browser):
     """Of the findings on the page, without the notes."""
     return sorted(browser.texts(".health b:not(.quiet) + code"))
+
+
+def rows(browser, title):
+    """The texts of the table cells in the section with this title, row by row."""
+    return browser.ask(f"""[...document.querySelectorAll('[data-key="{title}"] tbody tr')]
+        .map((row) => [...row.cells].map((each) => each.textContent))""")
+
+
+def names(browser, title="Held locks"):
+    return [row[0] for row in rows(browser, title)]
+
+
+def sort_by(browser, head):
+    browser.driver.find_element("xpath", f"//th/button[.='{head}']").click()
+
+
+def session_on(cell, host):
+    return Api(cell.nodes[1].address).open(owner={"host": host})
 
 
 def run_in_shell(line, cell, folder):
@@ -82,6 +106,126 @@ def test_it_leads_from_the_longest_wait_to_the_holder_and_what_that_waits_for(br
         asked = browser.ask("performance.getEntriesByType('resource').map((each) => each.name)")
         assert {urllib.parse.urlsplit(url).netloc for url in asked} == {well.nodes[1].address}
         assert browser.errors() == []
+
+
+def test_it_follows_a_nested_job_as_why_does(browser, single):
+    with worker(single, "migration", "schema") as migration, Shell(single.endpoints) as shell:
+        job = shell.start("run", "ledger", "--", *shell.command("run", "schema", "--", "true"))
+        shell.wait_waiters("schema", timeout=60)
+        browser.open(single.nodes[1].address, lock="ledger")
+        text = browser.wait_text("Who waits for whom", "If it is stuck")
+        outer, outer_holder, inner, inner_holder = browser.texts(".picture title")
+        assert (outer, inner) == ("ledger", "schema")
+        assert outer_holder.endswith(f":{job.pid}") and inner_holder.endswith(f":{migration.pid}")
+        why = shell.run("why", "ledger").stdout
+        assert re.findall(r"pid (\d+)", why) == [str(job.pid), str(migration.pid)]
+        assert text.index("waits for schema. Look there first.") < text.index("release-force")
+
+
+def test_the_first_page_lists_held_locks_and_filters_and_sorts_them(browser, single):
+    for host, lock in (("web-9", "jobs/10"), ("db-1", "billing/Ledger"), ("web-10", "jobs/9")):
+        session_on(single, host).hold(lock)
+    for host in "reader", MARKUP:
+        session_on(single, host).hold({"name": "shared", "mode": "shared"})
+    session_on(single, "waiter").queue("jobs/9")
+    browser.open(single.nodes[1].address)
+    assert "incomplete" not in browser.wait_text("Held locks")
+    assert names(browser) == ["billing/Ledger", "jobs/9", "jobs/10", "shared"]
+    _, waiters, wait, holder, age, _ = rows(browser, "Held locks")[0]
+    assert (waiters, wait, holder) == ("0", "-", "db-1") and re.fullmatch(r"\d+m?s|\dm.*", age)
+    for head, order in (("Held for", ["jobs/10", "billing/Ledger", "jobs/9", "shared"]),
+                        ("Held for", ["shared", "jobs/9", "billing/Ledger", "jobs/10"]),
+                        ("Waiters", ["jobs/9", "billing/Ledger", "jobs/10", "shared"]),
+                        ("Holder", ["billing/Ledger", "shared", "jobs/10", "jobs/9"])):
+        sort_by(browser, head)
+        assert names(browser) == order, head
+    assert browser.texts("th[aria-sort=ascending]") == ["Holder"]
+
+    field = browser.driver.find_element(*FILTER)
+    for typed, held, awaited in (("lEDG", ["billing/Ledger"], []), (".*", [], []),
+                                 ("web-1", ["jobs/9"], ["jobs/9"])):
+        field.clear()
+        field.send_keys(typed)
+        assert (names(browser), names(browser, "Locks with waiters")) == (held, awaited)
+    field.clear()
+    field.send_keys(MARKUP)
+    assert rows(browser, "Held locks")[0][3] == f"{MARKUP} and 1 more"
+    browser.wait_text(f"No name or holder contains “{MARKUP}”.")
+    assert browser.texts("main img") == []
+
+    browser.open(single.nodes[1].address, prefix="ledger")
+    browser.wait_text("none that you may see")
+    browser.driver.find_element("partial link text", "in any part of a name").click()
+    browser.wait_text("All locks")
+    assert names(browser, "All locks") == ["billing/Ledger"]
+    browser.check_readable()
+    browser.show_as(width=360)
+    assert browser.ask("document.documentElement.scrollWidth") <= 360
+    sort_by(browser, "Reason")  # fails if a phone hides the buttons
+    assert browser.errors() == []
+
+
+def test_the_filter_the_order_and_the_focus_survive_a_refresh(browser, single):
+    holder = session_on(single, "holder")
+    for lock in "job/a", "job/b", "other":
+        holder.hold(lock)
+    browser.open(single.nodes[1].address)
+    browser.wait_text("Held locks")
+    sort_by(browser, "Waiters")
+    browser.wait_refresh()
+    assert browser.ask("document.activeElement.textContent") == "Waiters"
+    browser.driver.find_element(*FILTER).send_keys("jox")
+    browser.wait_refresh()
+    browser.driver.switch_to.active_element.send_keys(BACKSPACE + "b")
+    assert names(browser) == ["job/a", "job/b"]
+
+    browser.ask("""document.querySelector('tr[data-key="job/b"] a').focus()""")
+    session_on(single, "waiter").queue("job/b")
+    wait_for(lambda: names(browser) == ["job/b", "job/a"], "the focused row moves up", 60, 0.2)
+    assert browser.ask("document.activeElement.textContent") == "job/b"
+
+    browser.driver.refresh()
+    browser.wait_text("Held locks")
+    assert names(browser) == ["job/b", "job/a"]
+    browser.driver.find_element("link text", "All locks").click()
+    wait_for(lambda: names(browser, "All locks") == ["job/b", "job/a"], "the same list", 60, 0.2)
+    assert browser.driver.find_element(*FILTER).get_property("value") == "job"
+
+
+def test_standbys_are_shown_as_blocked_only_without_a_leader(browser, single):
+    election = {"name": "scheduler", "kind": "election"}
+    leader = session_on(single, "first")
+    leader.hold(election)
+    session_on(single, "second").queue(election)
+    browser.open(single.nodes[1].address)
+    browser.wait_text("Elections with standbys")
+    assert names(browser, "Locks with waiters") == []
+    assert rows(browser, "Elections with standbys")[0][:3] == ["scheduler", "1", "first"]
+    assert rows(browser, "Held locks")[0][:4] == ["scheduler (election)", "1 standby", "-", "first"]
+    browser.open(single.nodes[1].address, lock="scheduler")
+    text = browser.wait_text("An election.", "Leading for", "Standbys", "on standby for", "has led")
+    assert "Queue" not in text and "has waited" not in text
+    assert [row[-1] for row in rows(browser, "Timeline")] == ["leading", "standby"]
+    assert len(browser.texts(".bars .held")) == 1
+
+    single.change("drain", "scheduler", "--reason", "moving")
+    leader.close()
+    browser.wait_text("The election has no leader.")
+    browser.open(single.nodes[1].address)
+    assert "Elections with standbys" not in browser.wait_text("Locks with waiters")
+    assert rows(browser, "Locks with waiters")[0][:2] == ["scheduler (election)", "1"]
+    assert names(browser) == [] and browser.errors() == []
+
+
+def test_it_says_when_standbys_fill_the_list_of_waits(browser, single):
+    elections = [{"name": f"shard/{i}", "kind": "election"} for i in range(101)]
+    for some in elections[:50], elections[50:]:
+        session_on(single, "leader").acquire(*some).ok()
+        assert session_on(single, "standby").acquire(*some, waitMs=100).code == (423, "queued")
+    browser.open(single.nodes[1].address)
+    browser.wait_text("Elections with standbys")
+    (text,) = browser.texts('[data-key="Locks with waiters"]')
+    assert "none among those loaded" in text and "This list is incomplete." in text
 
 
 @pytest.mark.parametrize("name", [MARKUP, SHELL_WORDS])
@@ -166,17 +310,39 @@ def test_a_phone_shows_the_whole_chain_behind_a_long_queue(browser, well):
                            ) >= 12, "the picture is not shrunk"
 
 
-def test_of_100_000_locks_it_fetches_a_hundred_and_finds_an_old_hold(browser, cell):
+def check_cost_of_refreshes(browser, routes, most_bytes):
+    """Each refresh has requested each route once, and nothing else but a few pages of events."""
+    everything = browser.requests()
+    asked = [each for each in everything if not each[0].startswith("events?")]
+    assert [route.partition("?")[0] for route, _ in asked] == (routes * len(asked))[:len(asked)]
+    assert sum(size for _, size in asked[:len(routes)]) < most_bytes
+    refreshes = math.ceil(len(asked) / len(routes))
+    assert refreshes <= 1 + browser.ask("performance.now()") / 2000
+    assert len(everything) - len(asked) <= 6 + refreshes
+
+
+def test_of_100_000_locks_it_fetches_a_bounded_number_and_finds_an_old_hold(browser, cell):
     cell.wait_leader()
     assert cell.lockctl("run", "long-ago", "--", "true").returncode == 0
     subprocess.run([binary("tests/bench/fill_leases"), cell.endpoints, "100", "1000"], check=True)
     with worker(cell, "holder", "wanted"), worker(cell, "waiter", "wanted"):
-        for query, words in (({}, "wanted"), ({"prefix": ""}, "These are the first 100.")):
+        for query, title, loaded, shown, routes in (
+                ({}, "Held locks", 100, 20, ["status", "whoami", "waits", "locks", "policies"]),
+                ({"prefix": ""}, "All locks", 500, 100, ["status", "whoami", "locks"])):
             browser.open(cell.nodes[1].address, **query)
-            browser.wait_text(words)
-            sizes = browser.ask(
-                "performance.getEntriesByType('resource').map((each) => each.decodedBodySize)")
-            assert len(browser.texts("tbody tr")) <= 100 and max(sizes) < 300_000
+            browser.wait_text(f"These are the first {shown}.",
+                              f"This list is incomplete. Only the first {loaded} locks")
+            assert len(names(browser, title)) == shown
+            assert max(size for _, size in browser.requests()) < 300_000
+            browser.driver.find_element("css selector", "[data-toggle]").click()
+            assert len(names(browser, title)) == loaded
+            sort_by(browser, "Held for")
+            browser.driver.find_element(*FILTER).send_keys("wanted")
+            browser.wait_text("No name or holder among those loaded contains “wanted”.")
+            browser.wait_refresh()
+            check_cost_of_refreshes(browser, routes, most_bytes=600 * loaded)
+        browser.driver.find_element("css selector", "input[name=prefix]").send_keys("w\n")
+        wait_for(lambda: names(browser, "Locks that begin with w") == ["wanted"], "the search", 60)
         browser.open(cell.nodes[1].address, lock="long-ago")
         browser.wait_text("The lock has no holder.", "released")
         assert browser.errors() == []
@@ -190,11 +356,12 @@ def test_it_names_a_node_that_is_gone_and_works_without_a_leader(browser, cell):
         cell.kill(gone)
         browser.open(cell.nodes[left].address)
         browser.wait_text("needs attention", "no more nodes may fail", "node_unreachable",
-                          f"Node {gone} ")
+                          f"Node {gone} ", "lockctl member replace")
         assert browser.texts("tbody td")[0].endswith(str(gone)), "the troubled node comes first"
         assert browser.errors() == []
         cell.kill(leader)
-        browser.wait_text("No majority answers", "old, and may be out of date", "ledger")
+        text = browser.wait_text("No majority answers", "old, and may be out of date", "ledger")
+        assert "Start the node, or" in text and "lockctl member" not in text
         assert codes(browser) == ["no_leader", "node_unreachable", "node_unreachable"]
         assert browser.texts("td:has(.bad, .warn)") == [f"● {i}" for i in sorted((gone, leader))]
         browser.errors()  # a read was under way when the leader died
