@@ -36,7 +36,8 @@ class BadDay {
     if (of_clients < 17) return far_failover();
     if (of_clients < 18) return late_relay();
     if (of_clients < 19) return failure_behind_balancer();
-    if (of_clients < 20) stall_on_busy_host();
+    if (of_clients < 20) return stall_on_busy_host();
+    if (of_clients < 21 && random_.chance(0.5)) second_blip();
   }
 
  private:
@@ -358,6 +359,22 @@ class BadDay {
     for (int64_t rank = 1; rank < o_.nodes; ++rank) {
       add(FaultKind::kSlow, node(rank), between(20, 120));
     }
+  }
+
+  // While every disk hangs, a distant leader is cut off again at about the moment when it resumes.
+  void second_blip() {
+    begin(three_or_five(), 25'000);
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // the long lease may be lost, and must then expire
+    const int64_t delay_ms = between(100, 200);
+    const int64_t cut_ms = between(800, 1'500);
+    const int64_t cut_after_ms = 3'000;
+    const int64_t gap_ms = between(2 * delay_ms, 5 * delay_ms);
+    add(FaultKind::kFar, 0, delay_ms);
+    for (int64_t rank = 0; rank < o_.nodes; ++rank) {
+      add(FaultKind::kStall, node(rank), 0, 1'000, 0, 15'000);
+    }
+    add(FaultKind::kPartition, node(0), 0, cut_after_ms, kEverybody, cut_ms);
+    add(FaultKind::kPartition, node(0), 0, cut_after_ms + cut_ms + gap_ms, kEverybody, cut_ms);
   }
 
   // The operator removes a voter or adds one, while disks hang or are slow and a node may be down.

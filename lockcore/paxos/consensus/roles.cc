@@ -58,6 +58,7 @@ void Roles::become_leader(const EntriesBySlot& reported, base::Instant now, Effe
   leader_ballot_ = own_ballot_;
   phase1_.reset();
   confirmed_at_loss_ = {};
+  dormant_until_ = {};
   timer_.on_election_won(now);
   for (Peer& peer : members_.peers()) peer.heard_at = base::kNever;
   leading_.emplace(options_, members_, acceptor_, gate_, log_, reported, now);
@@ -155,11 +156,15 @@ void Roles::on_quorum_lost(base::Instant now, Effects& fx) {
   constexpr std::string_view kWhy = "no quorum answered for an election timeout";
   const base::Slot new_leader = leading_->proposer().new_leader_slot();
   const base::Confirm confirmed = leading_->rounds().confirmed();
-  // Keep the ballot only if a round was confirmed since this leader was last dormant. Otherwise, on
-  // a network that delivers only its probes, it would resume and lose its quorum forever.
-  const bool has_served =
-      new_leader && log_.applied() >= new_leader && confirmed > confirmed_at_loss_;
-  if (!has_served || leading_->transfers_to() || HF_MUTANT(blip_ends_ballot)) {
+  // Only a confirmed round renews the deadline. Otherwise, on a network that delivers only its
+  // probes, this leader would resume and lose its quorum forever.
+  if (confirmed > std::exchange(confirmed_at_loss_, confirmed)) {
+    dormant_until_ = now + options_.election * kDormantElections;
+  } else if (HF_MUTANT(second_blip_ends_ballot)) {
+    dormant_until_ = now;
+  }
+  const bool may_resume = new_leader && log_.applied() >= new_leader && now < dormant_until_;
+  if (!may_resume || leading_->transfers_to() || HF_MUTANT(blip_ends_ballot)) {
     return step_down(kWhy, now, fx);
   }
   fx.warn(
@@ -169,8 +174,6 @@ void Roles::on_quorum_lost(base::Instant now, Effects& fx) {
   leader_ballot_ = {};
   supporters_.clear();
   supporters_.add(members_.own_index());
-  confirmed_at_loss_ = confirmed;
-  dormant_until_ = now + options_.election * kDormantElections;
   declines_until_ = base::kNever;
   timer_.forget_leader();
   timer_.set_deadline(now);

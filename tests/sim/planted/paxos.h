@@ -94,6 +94,7 @@ constexpr std::array kOfBadDays = std::to_array<Mutant>({
      "a change doesn't wait for a disk that has just stopped"},
     {"idle_disk_trusted", "P9", 3200, "a change relies on writes from before it was requested"},
     {"blip_ends_ballot", "P14", 1600, "a short outage of the network costs an election"},
+    {"second_blip_ends_ballot", "P14", 1600, "an outage just after another costs an election"},
     {"unwritten_ballot_deposes", "P14", 3200, "a candidate that can't write deposes the leader"},
     {"slow_ballot_given_up", "P7", 1600, "a candidate gives up while it writes its ballot"},
     {"links_carry_one_way", "G11", 1600, "a node sends only on a connection that it has dialled"},

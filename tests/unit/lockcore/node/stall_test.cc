@@ -136,6 +136,23 @@ TEST_CASE_FIXTURE(StalledLeader, "stall: a leader resumes after a blip, and cand
   CHECK(bench.node(leader).table().describe("a").holders.size() == 1);
 }
 
+TEST_CASE_FIXTURE(StalledLeader, "stall: resuming without a confirm round keeps the deadline") {
+  bench.disk_stalled[second] = bench.disk_stalled[third] = true;
+  const base::Ballot ballot = bench.node(leader).replica().ballot();
+  bench.lost = [](uint32_t, uint32_t, const paxos::Message& message) {
+    return std::holds_alternative<paxos::HeartbeatReply>(message);
+  };
+  const auto has_ballot = [&] {
+    const paxos::Replica& replica = bench.node(leader).replica();
+    const bool leads = replica.is_dormant() || replica.role() == paxos::Role::kLeader;
+    return leads && replica.ballot() == ballot;
+  };
+  bench.pass_ms(5'000);
+  CHECK(has_ballot());
+  bench.pass_ms(8'000);
+  CHECK_FALSE(has_ballot());
+}
+
 TEST_CASE_FIXTURE(StalledLeader, "stall: a voter whose disk hangs waits for its leader to resume") {
   bench.disk_stalled[second] = true;
   write();
