@@ -17,6 +17,7 @@ core_sources = files(
   'core/handlers/sending.cc',
   'core/handlers/stopping.cc',
   'core/holds.cc',
+  'core/leader_monitor.cc',
   'core/lifeline.cc',
   'core/messages.cc',
   'core/numbers.cc',

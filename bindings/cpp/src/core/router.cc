@@ -273,7 +273,7 @@ void Router::on_connected(ConnectionId connection, Instant now, Route route) {
   node.backoff = {};
   node.last_error.clear();
   node.patience.on_heard(now);
-  if (*index == leader_) last_heard_ = now;
+  if (*index == leader_) monitor_.on_connected(now);
   const bool has_rival = kept_.contains(*index) || set_aside_.contains(*index);
   if (*index == leader_ || seeking_ || has_rival) questions_.push_back({*index});
 }
@@ -322,17 +322,13 @@ void Router::follow(uint32_t node, Instant now) {
   leader_ = node;
   doubted_ = kNoNode;
   members_known_ = false;
-  sent_since_heard_ = false;
   seeking_ = false;
-  last_heard_ = now;
-  check_at_ = kNever;
-  ping_until_ = kNever;
+  monitor_.start(now);
 }
 
 void Router::lose_leader() {
   leader_ = doubted_ = kNoNode;
-  check_at_ = kNever;
-  ping_until_ = kNever;
+  monitor_.stop();
 }
 
 void Router::on_unavailable(ConnectionId connection) {
@@ -342,18 +338,7 @@ void Router::on_unavailable(ConnectionId connection) {
 // -- the watch on the leader ----------------------------------------------------------------------
 
 void Router::on_sent(Duration patience, Instant now) {
-  patience_ = std::min(patience_, patience);
-  if (leader() == 0) return;
-  check_at_ = std::min(check_at_, now + patience);
-  sent_since_check_ = sent_since_heard_ = true;
-}
-
-// A call that ran out of time is still a reason to ask. Otherwise a client whose timeouts are
-// shorter than its patience would stay with a stopped leader for ever.
-void Router::on_idle() {
-  if (sent_since_heard_) return;
-  check_at_ = kNever;
-  patience_ = kPatience;
+  monitor_.on_sent(patience, leader() != 0, now);
 }
 
 void Router::on_answer(ConnectionId connection, Duration took, Instant now) {
@@ -362,7 +347,7 @@ void Router::on_answer(ConnectionId connection, Duration took, Instant now) {
   nodes_[*index].patience.on_answer(took, now);
   nodes_[*index].is_mid_answer = false;
   if (connection != leader()) return;
-  hear_leader(now);
+  monitor_.on_heard(now);
   hops_ = 0;
   if (!members_known_) ask_leader();
 }
@@ -373,14 +358,7 @@ void Router::on_progress(ConnectionId connection, Instant now) {
   Node& node = nodes_[*index];
   node.patience.on_heard(now);
   node.is_mid_answer = node.state == Node::State::kUp;
-  if (connection == leader()) hear_leader(now);
-}
-
-// The answer to a ping may be far behind what has arrived.
-void Router::hear_leader(Instant now) {
-  sent_since_heard_ = false;
-  last_heard_ = now;
-  if (std::exchange(ping_until_, kNever) != kNever) check_at_ = now + patience_;
+  if (connection == leader()) monitor_.on_heard(now);
 }
 
 void Router::doubt_leader() {
@@ -402,41 +380,26 @@ void Router::ask_leader() {
   if (!asked) questions_.push_back({leader_});
 }
 
-void Router::check_leader(const Load& load, Instant now) {
-  if (!load.ordinary && load.queued && HF_MUTANT(silence_of_queue_unnoticed)) {
-    check_at_ = kNever;
-    return;
-  }
-  if (!load.ordinary && !load.queued && !sent_since_heard_) return on_idle();
-  Duration patience = load.ordinary || sent_since_check_ ? patience_ : kQueuedPatience;
-  if (last_heard_ + patience > now) {
-    check_at_ = last_heard_ + patience;
-    return;
-  }
-  ask_leader();
-  ping_until_ = now + std::clamp(patience / 2, kMinPingWait, kPingWait) +
-                nodes_[leader_].patience.round_trip();
-  check_at_ = kNever;
-}
-
 // How long a hint is believed whose node hasn't shown its cell yet.
 Instant Router::hint_until() const {
   if (leader_ == kNoNode || leader() != 0) return kNever;
   const Node& node = nodes_[leader_];
   if (node.state == Node::State::kConnecting) return node.patience.heard_at() + kConnectTimeout;
-  return last_heard_ + kPatience;
+  return monitor_.heard_at() + kPatience;
 }
 
 void Router::on_timer(const Load& load, Instant now, Effects& fx) {
-  if (ping_until_ <= now) doubt_leader();
+  if (monitor_.is_ping_overdue(now)) doubt_leader();
   if (hint_until() <= now) lose_leader();
-  if (leader() != 0 && check_at_ <= now) check_leader(load, now);
+  if (leader() != 0 && monitor_.on_timer(load, nodes_[leader_].patience.round_trip(), now)) {
+    ask_leader();
+  }
   if (next_round() <= now) round(now, fx);
 }
 
 Instant Router::next_timer() const {
   return std::min(
-      {check_at_, ping_until_, hint_until(), next_round(), seeking_ ? choose_again_at_ : kNever});
+      {monitor_.next_timer(), hint_until(), next_round(), seeking_ ? choose_again_at_ : kNever});
 }
 
 void Router::check_invariants() const {

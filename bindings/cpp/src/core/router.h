@@ -11,10 +11,8 @@
 // this client so far. Otherwise the router hangs up, and asks a node that counts to pass calls on.
 // If the endpoints name their cell, that also befalls a given node of another family, or of none.
 //
-// A leader may also fall silent with its connection open (a stopped process, a cut cable). When
-// something waits and nothing was heard for a while, the leader is asked for its status; if that
-// goes unanswered too, seeking begins, and what lies with the silent node stays there until another
-// one leads. A slow answer is thus never taken for a failure. Doubt is quick, and costs little.
+// If the leader falls silent (leader_monitor.h), seeking begins, and what lies with the silent node
+// stays there until another one leads. A slow answer is thus never taken for a failure.
 // patience.h says when the client dials anew, and when it closes a silent connection.
 //
 // A connection to a node is in one of these states. known_node.h has the fields.
@@ -51,18 +49,12 @@
 #include <vector>
 
 #include "bindings/cpp/src/core/cell_choice.h"
+#include "bindings/cpp/src/core/leader_monitor.h"
 #include "lockcore/base/random.h"
 #include "lockcore/base/time.h"
 
 namespace holdfast::client {
 
-// Nothing was heard for this long although something waits for an answer: ask whether it lives.
-constexpr base::Duration kPatience = base::Duration::from_ms(400);
-// The same when only queued acquires wait, whose answers may take for ever.
-constexpr base::Duration kQueuedPatience = base::Duration::from_ms(2000);
-// How long the question may go unanswered.
-constexpr base::Duration kPingWait = base::Duration::from_ms(200);
-constexpr base::Duration kMinPingWait = base::Duration::from_ms(50);
 constexpr base::Duration kMinRound = base::Duration::from_ms(20);
 constexpr base::Duration kMaxRound = base::Duration::from_ms(50);
 constexpr base::Duration kMinBackoff = base::Duration::from_ms(20);
@@ -86,11 +78,7 @@ constexpr int kMaxHops = 2;
 class Router {
  public:
   using Node = KnownNode;
-  // What waits for the leader's answers.
-  struct Load {
-    bool ordinary = false;
-    bool queued = false;
-  };
+  using Load = LeaderMonitor::Load;
   struct Needs {
     base::Instant by = base::kNever;  // a lease or a call needs the leader; kNever: no lease
     base::Instant leases_end = base::kNever;  // the most urgent one
@@ -154,7 +142,7 @@ class Router {
   // Something was sent to the leader that should be answered, or its silence noticed, within
   // `patience`.
   void on_sent(base::Duration patience, base::Instant now);
-  void on_idle();  // nothing waits for the leader's answers
+  void on_idle() { monitor_.on_idle(); }  // nothing waits for the leader's answers
   // Before each answer, or part of one. A kept connection replaces the one that was dialled anew.
   void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
   void close_kept(ConnectionId connection, Effects& fx);  // if it is one
@@ -243,11 +231,9 @@ class Router {
   void follow(uint32_t node, base::Instant now);
   void lose_leader();
   void ask_leader();
-  void hear_leader(base::Instant now);
   void learn_members();
   bool any_up() const;
   base::Instant hint_until() const;
-  void check_leader(const Load& load, base::Instant now);
 
   const uint64_t named_cell_;
   base::Random& random_;
@@ -274,14 +260,7 @@ class Router {
   base::Instant last_round_;
   Needs needs_;
   ConnectionId last_connection_ = 0;
-
-  // The watch on the leader's silence.
-  base::Instant last_heard_;
-  base::Instant check_at_ = base::kNever;
-  base::Instant ping_until_ = base::kNever;  // kNever: not asked
-  base::Duration patience_ = kPatience;      // the least of what was sent since the last check
-  bool sent_since_check_ = false;
-  bool sent_since_heard_ = false;
+  LeaderMonitor monitor_;
 };
 
 }  // namespace holdfast::client

@@ -222,10 +222,7 @@ void Router::accept_leader(uint32_t index, const Load& load, Instant now) {
   cell_ = nodes_[index].cell;
   if (index != leader_) follow(index, now);
   learn_members();
-  ping_until_ = kNever;
-  patience_ = kPatience;
-  sent_since_check_ = false;
-  check_at_ = now + (load.ordinary ? kPatience * 2 : kQueuedPatience);
+  monitor_.on_status(load, now);
 }
 
 // Runs only while no leader is known: a client never leaves its leader because another cell exists.
