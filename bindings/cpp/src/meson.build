@@ -5,6 +5,7 @@ core_sources = files(
   'core/causes.cc',
   'core/cell_choice.cc',
   'core/core.cc',
+  'core/endpoint.cc',
   'core/handlers/acquiring.cc',
   'core/handlers/adopting.cc',
   'core/handlers/core_state.cc',

@@ -37,25 +37,26 @@ bool keeps_client(const CellChoice& choice, const ShownCell& cell, bool may_disa
 
 // A cell that has changed its members, or was created from another cell's data (S5), may have left
 // dead machines among the endpoints. A newly bootstrapped cell has no former members.
-bool may_be_former_member(const KnownNode& node, const ShownCell& cell) {
+bool may_be_former_member(const Endpoint& node, const ShownCell& cell) {
   constexpr uint64_t kLeastRevisionOfHeir = uint64_t{1} << 40;
-  const bool is_alive = node.was_mute || node.patience.is_accepted();
+  const bool is_alive = node.failures.was_mute || node.patience().is_accepted();
   return !is_alive && (cell.config_version > 1 || cell.revision >= kLeastRevisionOfHeir);
 }
 
-std::string shown_text(const KnownNode& node) {
-  return "cell " + cell_text(node.cell.id) + " at " + node.address;
+std::string shown_text(const Endpoint& node) {
+  return "cell " + cell_text(node.cell().id) + " at " + node.address;
 }
 
-const KnownNode* find_rival(const CellChoice& choice, const ShownCell& cell, bool has_most) {
+const Endpoint* find_rival(const CellChoice& choice, const ShownCell& cell, bool has_most) {
   for (size_t i = 0; i < choice.nodes.size(); ++i) {
-    const KnownNode& node = choice.nodes[i];
-    if (!node.is_shown() || node.cell.id == 0 || node.cell.id == cell.id) continue;
-    const bool matters = i < choice.given || (node.cell.id == choice.own.id &&
+    const Endpoint& node = choice.nodes[i];
+    if (!node.is_identified() || node.cell().id == 0 || node.cell().id == cell.id) continue;
+    const bool matters = i < choice.given || (node.cell().id == choice.own.id &&
                                               keeps_client(choice, cell, /*may_disagree=*/false));
     // Ignore a leaderless node of the predecessor. is_heir() misses it if its member list is stale.
-    const bool is_left_over = has_most && !node.cell.has_leader && descends_from(cell, node.cell);
-    if (matters && !is_left_over && !is_heir(cell, node.cell)) return &node;
+    const bool is_left_over =
+        has_most && !node.cell().has_leader && descends_from(cell, node.cell());
+    if (matters && !is_left_over && !is_heir(cell, node.cell())) return &node;
   }
   return nullptr;
 }
@@ -68,21 +69,21 @@ std::string cell_text(uint64_t cell) {
   return text;
 }
 
-CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant now) const {
-  const ShownCell& cell = candidate.cell;
+CellChoice::Verdict CellChoice::judge(const Endpoint& candidate, base::Instant now) const {
+  const ShownCell& cell = candidate.cell();
   if (cell.id == 0 || cell.id == own.id || is_heir(cell, own)) return {};
   if (own.id != 0 && HF_MUTANT(moves_to_stray_cell)) return {};
-  const auto belongs = [&cell](const KnownNode& node) {
-    return node.is_shown() ? node.cell.id == cell.id : cell.lists(node.address);
+  const auto belongs = [&cell](const Endpoint& node) {
+    return node.is_identified() ? node.cell().id == cell.id : cell.lists(node.address);
   };
   const auto most_endpoints = [this](const auto& test) {
     return static_cast<size_t>(std::ranges::count_if(nodes.first(given), test)) * 2 > given;
   };
   const bool has_most = most_endpoints(belongs);
-  if (const KnownNode* rival = find_rival(*this, cell, has_most)) {
+  if (const Endpoint* rival = find_rival(*this, cell, has_most)) {
     // Responses that are still pending may show that the rival is only a remnant of a predecessor.
-    const auto may_belong = [&](const KnownNode& node) {
-      return belongs(node) || (!node.is_shown() && !node.is_absent);
+    const auto may_belong = [&](const Endpoint& node) {
+      return belongs(node) || (!node.is_identified() && !node.failures.is_absent);
     };
     const bool is_certain = find_rival(*this, cell, most_endpoints(may_belong)) != nullptr;
     return {
@@ -94,15 +95,15 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
 
   // If most endpoints accept connections but don't respond, they may be the majority of a paused or
   // overloaded cell that still has holders. In that case no endpoint is skipped as absent.
-  const bool are_most_mute =
-      most_endpoints([](const KnownNode& node) { return node.was_mute && !node.is_shown(); });
+  const bool are_most_mute = most_endpoints(
+      [](const Endpoint& node) { return node.failures.was_mute && !node.is_identified(); });
   const bool has_room = cell.members.size() >= given;
   for (size_t i = 0; i < nodes.size(); ++i) {
-    const KnownNode& node = nodes[i];
-    if (!node.keep || node.is_shown() || belongs(node)) continue;
+    const Endpoint& node = nodes[i];
+    if (!node.keep || node.is_identified() || belongs(node)) continue;
     const bool may_disagree = i < given && !(has_most && has_room);
-    const bool is_absent = node.is_absent && now < node.failed_at + kAbsence;
-    const bool was_own = own.id != 0 && (node.cell.id == own.id || own.lists(node.address));
+    const bool is_absent = node.failures.is_absent && now < node.failures.last_at + kAbsence;
+    const bool was_own = own.id != 0 && (node.cell().id == own.id || own.lists(node.address));
     const bool seems_gone = HF_MUTANT(refusal_means_gone) && is_absent && !has_leases;
     if (was_own && keeps_client(*this, cell, may_disagree) && !seems_gone) {
       return {"this client stays in cell " + cell_text(own.id) +
@@ -112,9 +113,10 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
     if (!may_disagree || (is_absent && !are_most_mute)) continue;
     base::Instant until = base::kNever;
     if (has_most || has_room || may_be_former_member(node, cell)) {
-      const auto distance = std::max(node.patience.round_trip(), candidate.patience.round_trip());
+      const auto distance =
+          std::max(node.patience().round_trip(), candidate.patience().round_trip());
       const base::Duration wait = (has_most ? kHearMinority : kHearAlias) + distance * 2;
-      until = std::max(node.patience.heard_at(), seeking_since) +
+      until = std::max(node.patience().heard_at(), seeking_since) +
               std::min(wait, call_timeout / kHearingParts);
     }
     if (until <= now) continue;

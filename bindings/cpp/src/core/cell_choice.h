@@ -9,7 +9,7 @@
 #include <span>
 #include <string>
 
-#include "bindings/cpp/src/core/known_node.h"
+#include "bindings/cpp/src/core/endpoint.h"
 
 namespace holdfast::client {
 
@@ -32,9 +32,9 @@ struct CellChoice {
     bool is_conflict = false;            // the endpoints lead to two cells
     base::Instant until = base::kNever;  // when the objection expires
   };
-  Verdict judge(const KnownNode& candidate, base::Instant now) const;
+  Verdict judge(const Endpoint& candidate, base::Instant now) const;
 
-  std::span<const KnownNode> nodes;
+  std::span<const Endpoint> nodes;
   size_t given = 0;      // the first `given` nodes are the configured endpoints
   const ShownCell& own;  // the cell that has served the client so far
   bool has_leases = false;

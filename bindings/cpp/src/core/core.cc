@@ -252,7 +252,7 @@ void Core::on_timer(Instant now, Effects& fx) {
   }
   lose_overdue(s, fx);
   s.router.on_timer(s.outbox.load(), now, fx);
-  if (s.surveys.awaits_first_response()) s.router.set_overdue_attempts_aside(now, fx);
+  if (s.surveys.awaits_first_response()) s.router.demote_overdue_attempts(now, fx);
   end_event(fx);
 }
 

@@ -10,7 +10,7 @@
 
 namespace holdfast::client {
 
-// How long the leader may be silent before a ping, and the same if only queued acquires are pending.
+// How long the leader may be silent before a ping. The second applies if only acquires are waiting.
 constexpr base::Duration kPatience = base::Duration::from_ms(400);
 constexpr base::Duration kQueuedPatience = base::Duration::from_ms(2000);
 // The bounds of a ping's timeout, to which a round trip is added.

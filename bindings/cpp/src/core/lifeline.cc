@@ -29,9 +29,9 @@ void Lifeline::close_kept(ConnectionId connection, Effects& fx) {
 
 void Lifeline::on_renewal_sent(ConnectionId connection, Duration patience, Instant now) {
   if (is(connection)) owes_since_ = std::min(owes_since_, now);
-  const KnownNode* leader = router_.presumed_node();
+  const Connection* leader = router_.presumed_connection();
   if (leader == nullptr) return;
-  overdue_at_ = std::min(overdue_at_, now + patience * 3 / 2 + leader->patience.round_trip());
+  overdue_at_ = std::min(overdue_at_, now + patience * 3 / 2 + leader->seen.patience.round_trip());
 }
 
 void Lifeline::on_connected(Instant now) {
@@ -82,8 +82,8 @@ bool Lifeline::close_if_useless(bool is_renewing, Instant now, Effects& fx) {
   if (connection_ == 0 && kept_ == 0) return false;
   // Keep the lifeline open while a renewal's response may still arrive on it.
   if (is_renewing && wanted_until_ <= now) wanted_until_ = now + kLifelineSilence;
-  const KnownNode* leader = router_.presumed_node();
-  if (leader != nullptr && (leader->id != node_ || leader->cell.id != cell_)) {
+  const Connection* leader = router_.presumed_connection();
+  if (leader != nullptr && (leader->seen.node_id != node_ || leader->seen.cell.id != cell_)) {
     backoff_ = {};
     is_balanced_ = false;
     close(now, fx);
@@ -113,17 +113,17 @@ void Lifeline::open_if_needed(bool has_leases, bool has_reads, Instant now, Effe
   }
   wants_retry_ = false;
   if (connection_ != 0 || !has_leases || wanted_until_ <= now) return;
-  const KnownNode* leader = router_.presumed_node();
+  const Connection* leader = router_.presumed_connection();
   if (leader == nullptr || HF_MUTANT(renewals_behind_bulk)) return;
   wants_retry_ = now < retry_at_;
   if (wants_retry_) return;
   connection_ = router_.new_connection();
-  cell_ = leader->cell.id;
-  node_ = leader->id;
+  cell_ = leader->seen.cell.id;
+  node_ = leader->seen.node_id;
   owes_since_ = now;
   patience_.on_dialled(now);
-  fx.connects.push_back(
-      {connection_, leader->address, leader->is_detour || is_balanced_, leader->connection});
+  fx.connects.push_back({connection_, router_.presumed_address(),
+                         leader->seen.is_detour || is_balanced_, leader->id});
 }
 
 Instant Lifeline::next_timer() const {

@@ -109,7 +109,8 @@ bool Outbox::may_send(const Op& op, Instant now) {
 
 void Outbox::size_page(Op& watch) {
   const std::optional<uint32_t> node = router_.node_of(watch.connection);
-  const auto round_trip = node ? router_.nodes()[*node].patience.round_trip() : base::Duration{};
+  const auto round_trip =
+      node ? router_.endpoints()[*node].patience().round_trip() : base::Duration{};
   const PageSizer::Limits limits =
       watch.sizer()->on_request(watch.connection, round_trip, watches_);
   auto& request = std::get<EventsRequest>(watch.request);

@@ -2,6 +2,7 @@
 #include "bindings/cpp/src/core/router.h"
 
 #include <algorithm>
+#include <iterator>
 #include <span>
 #include <utility>
 
@@ -41,23 +42,22 @@ void add_connection_error(std::vector<Complaint>& complaints, const std::string&
 Router::Router(const std::vector<std::string>& endpoints, base::Random& random, uint64_t named_cell)
     : named_cell_(named_cell), random_(random) {
   for (const std::string& address : endpoints) add_node(address);
-  configured_ = nodes_.size();
+  configured_ = endpoints_.size();
 }
 
 // -- what is known --------------------------------------------------------------------------------
 
 ConnectionId Router::leader() const {
-  if (leader_ == kNoNode || nodes_[leader_].state != Node::State::kUp) return 0;
-  const Node& node = nodes_[leader_];
-  const bool is_shown = node.answered && node.cell.id == cell_.id;
-  return is_shown || HF_MUTANT(hint_followed_unasked) ? node.connection : 0;
+  if (leader_ == kNoNode || !endpoints_[leader_].is_up()) return 0;
+  const Endpoint& endpoint = endpoints_[leader_];
+  const bool is_shown = endpoint.is_identified() && endpoint.cell().id == cell_.id;
+  return is_shown || HF_MUTANT(hint_followed_unasked) ? endpoint.connection() : 0;
 }
 
 bool Router::is_own_cell(uint64_t cell) const {
-  if (cell == 0) return false;
-  const auto given = std::span(nodes_).first(configured_);
-  return cell == cell_.id ||
-         std::ranges::any_of(given, [cell](const Node& node) { return node.cell.id == cell; });
+  const auto shows_it = [cell](const Endpoint& it) { return it.cell().id == cell; };
+  const auto given = std::span(endpoints_).first(configured_);
+  return cell != 0 && (cell == cell_.id || std::ranges::any_of(given, shows_it));
 }
 
 // A node without a cell may found a stray one while the connection lasts.
@@ -67,25 +67,30 @@ bool Router::is_barred(uint64_t cell) const {
 }
 
 bool Router::counts(uint32_t index) const {
-  const Node& node = nodes_[index];
-  if (!node.is_shown() || is_barred(node.cell.id)) return false;
-  return was_given(index) || is_own_cell(node.cell.id) || HF_MUTANT(learnt_address_believed);
+  const uint64_t cell = endpoints_[index].cell().id;
+  if (!endpoints_[index].is_identified() || is_barred(cell)) return false;
+  return was_given(index) || is_own_cell(cell) || HF_MUTANT(learnt_address_believed);
 }
 
-const Router::Node* Router::presumed_node() const {
-  if (leader() != 0) return &nodes_[leader_];
+const Connection* Router::presumed_connection() const {
+  if (leader() != 0) return endpoints_[leader_].current();
   if (doubted_ == kNoNode) return nullptr;
-  return kept_.contains(doubted_) ? &kept_.at(doubted_) : &nodes_[doubted_];
+  const Endpoint& doubted = endpoints_[doubted_];
+  return doubted.overdue() != nullptr ? doubted.overdue() : doubted.current();
+}
+
+const std::string& Router::presumed_address() const {
+  return endpoints_[leader() != 0 ? leader_ : doubted_].address;
 }
 
 ConnectionId Router::presumed_leader() const {
-  const Node* node = presumed_node();
-  return node != nullptr ? node->connection : 0;
+  const Connection* connection = presumed_connection();
+  return connection != nullptr ? connection->id : 0;
 }
 
-std::optional<uint32_t> Router::node_of(ConnectionId connection) const {
-  for (uint32_t i = 0; i < nodes_.size(); ++i) {
-    if (connection != 0 && nodes_[i].connection == connection) return i;
+std::optional<uint32_t> Router::locate(ConnectionId connection, Slot slot) const {
+  for (uint32_t i = 0; i < endpoints_.size(); ++i) {
+    if (endpoints_[i].slot_of(connection) == slot) return i;
   }
   return std::nullopt;
 }
@@ -93,17 +98,17 @@ std::optional<uint32_t> Router::node_of(ConnectionId connection) const {
 std::string Router::complaint(Instant now) const {
   std::vector<Complaint> complaints;
   if (!objection_.empty()) complaints.push_back({"", objection_});
-  for (const Node& node : nodes_) {
-    if (node.claims_lead && !objection_.empty()) continue;
+  for (const Endpoint& endpoint : endpoints_) {
+    const Endpoint::Failures& failures = endpoint.failures;
+    if (endpoint.is_up() && endpoint.current()->claims_lead && !objection_.empty()) continue;
     // While a leader is known nobody asks the other nodes, so only their errors mean anything.
-    if (leader() != 0 && node.connection != leader() && node.last_error.empty()) continue;
-    if (!node.stranger.empty() && !node.is_shown()) {
-      complaints.push_back({"", node.stranger});
-    } else if (node.state == Node::State::kUp && node.answered &&
-               node.owes_since() > now - kPingWait) {
-      complaints.push_back({"", with_address(node.address, condition_of(node, now))});
+    if (leader() != 0 && endpoint.connection() != leader() && failures.last_error.empty()) continue;
+    if (!failures.stranger.empty() && !endpoint.is_identified()) {
+      complaints.push_back({"", failures.stranger});
+    } else if (endpoint.is_identified() && endpoint.current()->owes_since() > now - kPingWait) {
+      complaints.push_back({"", with_address(endpoint.address, condition_of(endpoint, now))});
     } else {
-      add_connection_error(complaints, node.address, condition_of(node, now));
+      add_connection_error(complaints, endpoint.address, condition_of(endpoint, now));
     }
   }
   std::string text;
@@ -114,32 +119,34 @@ std::string Router::complaint(Instant now) const {
   return text;
 }
 
-std::string Router::condition_of(const Node& node, Instant now) const {
-  if (node.state != Node::State::kUp) {
-    return node.last_error.empty() ? "not reached" : node.last_error;
-  }
+std::string Router::condition_of(const Endpoint& endpoint, Instant now) const {
+  const Endpoint::Failures& failures = endpoint.failures;
+  if (!endpoint.is_up()) return failures.last_error.empty() ? "not reached" : failures.last_error;
   // With TLS 1.3, each new connection is up for a moment before the node rejects a certificate.
-  if (!node.answered && !node.was_silent && !node.earlier_error.empty()) {
-    return "no answer since reconnecting after this error: " + node.earlier_error;
+  if (!endpoint.is_identified() && !failures.was_silent && !failures.earlier_error.empty()) {
+    return "no answer since reconnecting after this error: " + failures.earlier_error;
   }
   // Who has answered so far is asked again and again: the last answer may be on its way.
-  const Duration patience = node.answered ? kPingWait : Duration{};
-  if (node.owes_since() <= now - patience) return "no answer";
-  if (node.connection == leader()) return "is the leader";
-  if (node.names != kNoNode) return "names " + nodes_[node.names].address + " as the leader";
-  return "knows no active leader";
+  const Duration patience = endpoint.is_identified() ? kPingWait : Duration{};
+  const Connection& current = *endpoint.current();
+  if (current.owes_since() <= now - patience) return "no answer";
+  if (current.id == leader()) return "is the leader";
+  if (current.names == kNoNode) return "knows no active leader";
+  return "names " + endpoints_[current.names].address + " as the leader";
 }
 
 std::optional<Failure> Router::refusal() const {
   if (leader_ != kNoNode) return std::nullopt;
   if (sees_two_cells_) return Failure{Code::unavailable, objection_};
-  if (named_ != kNoNode && nodes_[named_].refusal) return nodes_[named_].refusal;
+  if (named_ != kNoNode && endpoints_[named_].failures.refusal) {
+    return endpoints_[named_].failures.refusal;
+  }
   std::optional<Failure> first;
-  for (size_t i = 0; i < nodes_.size(); ++i) {
-    const Node& node = nodes_[i];
-    if (node.refusal) {
-      if (!first) first = node.refusal;
-    } else if (node.state == Node::State::kUp || (i < configured_ && node.last_error.empty())) {
+  for (size_t i = 0; i < endpoints_.size(); ++i) {
+    const Endpoint::Failures& failures = endpoints_[i].failures;
+    if (failures.refusal) {
+      if (!first) first = failures.refusal;
+    } else if (endpoints_[i].is_up() || (i < configured_ && failures.last_error.empty())) {
       return std::nullopt;  // it lets us in, or may yet
     }
   }
@@ -148,36 +155,32 @@ std::optional<Failure> Router::refusal() const {
 
 // A node that owes an answer may stand still. The one that was heard last is the least likely to.
 ConnectionId Router::anybody() const {
-  const Node* best = nullptr;
-  for (uint32_t i = 0; i < nodes_.size(); ++i) {
-    const Node& node = nodes_[i];
-    if (!counts(i) || node.asked || sees_two_cells_) continue;
-    if (node.cell.id != cell_.id && !node.is_eligible) continue;
-    if (best == nullptr || node.patience.heard_at() > best->patience.heard_at()) best = &node;
+  const Connection* best = nullptr;
+  for (uint32_t i = 0; i < endpoints_.size(); ++i) {
+    const Connection* it = endpoints_[i].current();
+    if (!counts(i) || it->asked || sees_two_cells_) continue;
+    if (it->seen.cell.id != cell_.id && !it->is_eligible) continue;
+    if (best == nullptr || it->seen.patience.heard_at() > best->seen.patience.heard_at()) best = it;
   }
-  return best != nullptr ? best->connection : 0;
-}
-
-bool Router::any_up() const {
-  return std::any_of(nodes_.begin(), nodes_.end(),
-                     [](const Node& node) { return node.state == Node::State::kUp; });
+  return best != nullptr ? best->id : 0;
 }
 
 // -- nodes ----------------------------------------------------------------------------------------
 
 uint32_t Router::add_node(const std::string& address, bool is_displaced) {
-  for (uint32_t i = 0; i < nodes_.size(); ++i) {
-    if (nodes_[i].address == address && nodes_[i].is_displaced == is_displaced) return i;
+  for (uint32_t i = 0; i < endpoints_.size(); ++i) {
+    if (endpoints_[i].address == address && endpoints_[i].is_displaced == is_displaced) return i;
   }
   if (address.empty()) return kNoNode;
-  if (nodes_.size() < kMaxNodes) {
-    nodes_.push_back({address, is_displaced});
-    return static_cast<uint32_t>(nodes_.size() - 1);
+  if (endpoints_.size() < kMaxNodes) {
+    endpoints_.emplace_back(address, is_displaced);
+    return static_cast<uint32_t>(endpoints_.size() - 1);
   }
   // In the course of years more nodes come and go than there is room for.
-  for (uint32_t i = 0; i < nodes_.size(); ++i) {
-    if (nodes_[i].keep || nodes_[i].connection != 0 || kept_.contains(i)) continue;
-    nodes_[i] = {address, is_displaced};
+  for (uint32_t i = 0; i < endpoints_.size(); ++i) {
+    Endpoint& endpoint = endpoints_[i];
+    if (endpoint.keep || endpoint.current() != nullptr || endpoint.overdue() != nullptr) continue;
+    endpoint = {address, is_displaced};
     return i;
   }
   return kNoNode;
@@ -186,21 +189,22 @@ uint32_t Router::add_node(const std::string& address, bool is_displaced) {
 uint32_t Router::find(uint64_t id, const std::string& address, uint64_t cell) {
   // By id first: a node may be configured by another name than the one it advertises. But one that
   // isn't reached may have moved, and another cell's nodes bear the same ids.
-  for (uint32_t i = 0; i < nodes_.size(); ++i) {
-    const Node& node = nodes_[i];
-    if (id == 0 || node.id != id) continue;
-    if (cell != 0 && node.cell.id != 0 && node.cell.id != cell) continue;
-    if (node.state == Node::State::kUp || address.empty()) return i;
+  for (uint32_t i = 0; i < endpoints_.size(); ++i) {
+    const Observed& seen = endpoints_[i].seen();
+    if (id == 0 || seen.node_id != id) continue;
+    if (cell != 0 && seen.cell.id != 0 && seen.cell.id != cell) continue;
+    if (endpoints_[i].is_up() || address.empty()) return i;
   }
   const uint32_t there = add_node(address);
-  const bool is_another = there != kNoNode && id != 0 && counts(there) && nodes_[there].id != id;
+  const bool is_another =
+      there != kNoNode && id != 0 && counts(there) && endpoints_[there].seen().node_id != id;
   return is_another ? add_node(address, /*is_displaced=*/true) : there;
 }
 
 // A member, or named as the leader: it is tried again and again until the members are told anew.
 uint32_t Router::find_and_keep(uint64_t id, const std::string& address, uint64_t cell) {
   const uint32_t found = find(id, address, cell);
-  if (found != kNoNode) nodes_[found].keep = true;
+  if (found != kNoNode) endpoints_[found].keep = true;
   return found;
 }
 
@@ -208,91 +212,69 @@ void Router::learn_members() {
   members_known_ = true;
   if (cell_.members.empty() || cell_.config_version < config_version_) return;
   config_version_ = cell_.config_version;
-  for (size_t i = configured_; i < nodes_.size(); ++i) nodes_[i].keep = false;
+  for (size_t i = configured_; i < endpoints_.size(); ++i) endpoints_[i].keep = false;
   for (const Member& member : cell_.members) find_and_keep(member.id, member.address, cell_.id);
 }
 
 void Router::connect(uint32_t index, Instant now, Effects& fx) {
-  Node& node = nodes_[index];
-  if (node.state == Node::State::kConnecting || node.state == Node::State::kUp) return;
-  close_surplus_connects(index, fx);
-  node.state = Node::State::kConnecting;
-  node.connection = new_connection();
-  node.patience.on_dialled(now);
-  node.answered = node.is_trusted = node.is_mid_answer = false;
-  node.seen_news = 0;
-  // After a detour that failed, the address is tried again: it may be the member's by now.
-  node.is_detour = node.is_displaced || (!node.stranger.empty() && !node.is_detour);
-  fx.log(LogLevel::debug, "connecting to " + node.address);
-  fx.connects.push_back(
-      {node.connection, node.address, node.is_detour, 0, node.turn, node.was_silent});
+  if (endpoints_[index].connection() == 0) endpoints_[index].connect(new_connection(), now, fx);
 }
 
-void Router::fail(Node& node, const std::string& why, Instant now) {
-  node.state = Node::State::kBackingOff;
-  node.connection = 0;
-  node.asked = node.claims_lead = node.was_silent = node.was_mute = false;
-  node.wait_until = node.ping_at = kNever;
-  node.names = kNoNode;
-  node.is_absent = !node.answered;
-  node.failed_at = now;
-  node.last_error = node.earlier_error = why;
-  note_failed_relays(node);
-  node.refusal.reset();
+void Router::fail(uint32_t index, const std::string& why, Instant now, bool kept) {
+  Endpoint& endpoint = endpoints_[index];
+  endpoint.fail(why, now, kept);
   // Growing waits are for a cell that is gone altogether. While others answer, this one is as
   // likely to be the next leader as any.
-  Duration cap = any_up() ? kMaxBackoffBesideLiving : kMaxBackoff;
-  node.backoff = std::min(std::max(node.backoff * 2, kMinBackoff), cap);
+  const bool is_any_up = std::ranges::any_of(endpoints_, &Endpoint::is_up);
+  Duration& backoff = endpoint.failures.backoff;
+  backoff = std::clamp(backoff * 2, kMinBackoff, is_any_up ? kMaxBackoffBesideLiving : kMaxBackoff);
   // Jitter: clients that lost the same node don't come back in step.
-  uint64_t half = static_cast<uint64_t>(node.backoff.ns / 2);
-  node.retry_at = now + Duration{node.backoff.ns / 2 + static_cast<int64_t>(random_.below(half))};
-  const auto index = static_cast<uint32_t>(&node - nodes_.data());
-  if (index == leader_ || (index == doubted_ && !kept_.contains(index))) lose_leader();
+  const auto jitter = static_cast<int64_t>(random_.below(static_cast<uint64_t>(backoff.ns / 2)));
+  endpoint.failures.retry_at = now + Duration{backoff.ns / 2 + jitter};
+  if (index == leader_ || (index == doubted_ && endpoint.overdue() == nullptr)) lose_leader();
 }
 
 void Router::close_all(Effects& fx) {
-  for (Node& node : nodes_) {
-    if (node.connection != 0) fx.closes.push_back(node.connection);
-    node.connection = 0;
-    node.state = Node::State::kIdle;
-    node.asked = false;
+  for (Endpoint& endpoint : endpoints_) {
+    if (endpoint.connection() != 0) endpoint.forget(fx.closes.emplace_back(endpoint.connection()));
   }
-  for (const auto& [index, kept] : std::exchange(kept_, {})) fx.closes.push_back(kept.connection);
-  for (uint32_t i = 0; i < configured_; ++i) close_attempts(i, fx);
+  for (const Endpoint& endpoint : endpoints_) {
+    if (endpoint.overdue() != nullptr) close_kept(endpoint.overdue()->id, fx);
+  }
+  for (Endpoint& endpoint : endpoints_) endpoint.close_racing(fx);
   lose_leader();
   seeking_ = false;
 }
 
 void Router::on_connected(ConnectionId connection, Instant now, Route route) {
-  resume_attempt(connection);
-  std::optional<uint32_t> index = node_of(connection);
+  const std::optional<uint32_t> index = resume_attempt(connection);
   if (!index) return;
-  Node& node = nodes_[*index];
-  node.state = Node::State::kUp;
-  node.relaying.route = route;
-  node.backoff = {};
-  node.last_error.clear();
-  node.patience.on_heard(now);
+  Endpoint& endpoint = endpoints_[*index];
+  endpoint.current()->state = Connection::State::kConnected;
+  endpoint.current()->route = route;
+  endpoint.current()->seen.patience.on_heard(now);
+  endpoint.failures.backoff = {};
+  endpoint.failures.last_error.clear();
   if (*index == leader_) monitor_.on_connected(now);
-  const bool has_rival = kept_.contains(*index) || set_aside_.contains(*index);
+  const bool has_rival = endpoint.overdue() != nullptr || !endpoint.racing().empty();
   if (*index == leader_ || seeking_ || has_rival) questions_.push_back({*index});
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
   forget_attempt(connection);
-  if (std::optional<uint32_t> index = node_of(connection)) fail(nodes_[*index], why, now);
+  if (std::optional<uint32_t> index = node_of(connection)) fail(*index, why, now);
 }
 
 void Router::on_turned_away(ConnectionId connection, const Failure& why, Instant now) {
   forget_attempt(connection);
   const std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
-  Node& node = nodes_[*index];
+  Endpoint::Failures& failures = endpoints_[*index].failures;
   // It may be a stray's word, and the name's next address the named cell's.
-  if (has_named_cell() && ++node.turn % kQuickTurns != 0) return fail(node, why.message, now);
-  node.backoff = kMaxBackoff;  // every attempt costs the node a handshake
-  fail(node, why.message, now);
-  node.refusal = Failure{why.code, node.address + ": " + why.message, why.detail};
+  if (has_named_cell() && ++failures.turn % kQuickTurns != 0) return fail(*index, why.message, now);
+  failures.backoff = kMaxBackoff;  // every attempt costs the node a handshake
+  fail(*index, why.message, now);
+  failures.refusal = Failure{why.code, endpoints_[*index].address + ": " + why.message, why.detail};
 }
 
 // -- hints ----------------------------------------------------------------------------------------
@@ -344,8 +326,8 @@ void Router::on_sent(Duration patience, Instant now) {
 void Router::on_answer(ConnectionId connection, Duration took, Instant now) {
   const std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
-  nodes_[*index].patience.on_answer(took, now);
-  nodes_[*index].is_mid_answer = false;
+  endpoints_[*index].current()->seen.patience.on_answer(took, now);
+  endpoints_[*index].current()->is_mid_answer = false;
   if (connection != leader()) return;
   monitor_.on_heard(now);
   hops_ = 0;
@@ -355,9 +337,8 @@ void Router::on_answer(ConnectionId connection, Duration took, Instant now) {
 void Router::on_progress(ConnectionId connection, Instant now) {
   const std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
-  Node& node = nodes_[*index];
-  node.patience.on_heard(now);
-  node.is_mid_answer = node.state == Node::State::kUp;
+  endpoints_[*index].current()->seen.patience.on_heard(now);
+  endpoints_[*index].current()->is_mid_answer = endpoints_[*index].is_up();
   if (connection == leader()) monitor_.on_heard(now);
 }
 
@@ -375,25 +356,23 @@ void Router::on_config(uint64_t version) {
 }
 
 void Router::ask_leader() {
-  const bool asked =
-      nodes_[leader_].asked || std::ranges::count(questions_, leader_, &Question::node) > 0;
-  if (!asked) questions_.push_back({leader_});
+  const bool is_queued = std::ranges::count(questions_, leader_, &Question::node) > 0;
+  if (!is_queued && !endpoints_[leader_].current()->asked) questions_.push_back({leader_});
 }
 
 // How long a hint is believed whose node hasn't shown its cell yet.
 Instant Router::hint_until() const {
   if (leader_ == kNoNode || leader() != 0) return kNever;
-  const Node& node = nodes_[leader_];
-  if (node.state == Node::State::kConnecting) return node.patience.heard_at() + kConnectTimeout;
+  const Endpoint& hinted = endpoints_[leader_];
+  if (hinted.is_connecting()) return hinted.patience().heard_at() + kConnectTimeout;
   return monitor_.heard_at() + kPatience;
 }
 
 void Router::on_timer(const Load& load, Instant now, Effects& fx) {
   if (monitor_.is_ping_overdue(now)) doubt_leader();
   if (hint_until() <= now) lose_leader();
-  if (leader() != 0 && monitor_.on_timer(load, nodes_[leader_].patience.round_trip(), now)) {
-    ask_leader();
-  }
+  const Connection* led = leader() != 0 ? endpoints_[leader_].current() : nullptr;
+  if (led != nullptr && monitor_.on_timer(load, led->seen.patience.round_trip(), now)) ask_leader();
   if (next_round() <= now) round(now, fx);
 }
 
@@ -403,13 +382,17 @@ Instant Router::next_timer() const {
 }
 
 void Router::check_invariants() const {
-  HF_ASSERT(leader_ == kNoNode || (leader_ < nodes_.size() && !seeking_));
+  HF_ASSERT(leader_ == kNoNode || (leader_ < endpoints_.size() && !seeking_));
   HF_ASSERT(doubted_ == kNoNode || (leader_ == kNoNode && presumed_leader() != 0));
-  for (const Node& node : nodes_) {
-    const bool is_up = node.state == Node::State::kUp;
-    HF_ASSERT((node.connection != 0) == (is_up || node.state == Node::State::kConnecting));
-    HF_ASSERT(is_up || !node.asked);
+  std::vector<ConnectionId> owned;
+  for (const Endpoint& endpoint : endpoints_) {
+    HF_ASSERT(!endpoint.is_connecting() || !endpoint.current()->asked);
+    HF_ASSERT(endpoint.earlier_attempts() < kMaxAttempts);
+    std::ranges::copy(endpoint.racing(), std::back_inserter(owned));
+    if (endpoint.current() != nullptr) owned.push_back(endpoint.connection());
+    if (endpoint.overdue() != nullptr) owned.push_back(endpoint.overdue()->id);
   }
+  for (const ConnectionId id : owned) HF_ASSERT(std::ranges::count(owned, id) == 1);
 }
 
 }  // namespace holdfast::client

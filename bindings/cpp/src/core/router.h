@@ -1,38 +1,6 @@
 // Router: which nodes there are, which of them leads, and how to find that out quickly.
 //
-// With no leader known and somebody in need of one, it seeks: it connects to all nodes and asks
-// them for their status, all at once, until one says that it is the active leader. A node answers a
-// further question when it has news of a leader; an older node is asked every 20 to 50 ms. A
-// follower's hint is followed at once. cell_choice.h says what happens if the nodes show two cells.
-//
-// A member's address is the one that the nodes dial. On the client's side it may belong to another
-// cell, with the same node ids. So the first thing on every connection is a status question. A node
-// at a learnt address counts only if it shows the cell of a given node, or the cell that has served
-// this client so far. Otherwise the router hangs up, and asks a node that counts to pass calls on.
-// If the endpoints name their cell, that also befalls a given node of another family, or of none.
-//
-// If the leader falls silent (leader_monitor.h), seeking begins, and what lies with the silent node
-// stays there until another one leads. A slow answer is thus never taken for a failure.
-// patience.h says when the client dials anew, and when it closes a silent connection.
-//
-// A connection to a node is in one of these states. known_node.h has the fields.
-//
-//   state        marked by            meaning                        event             next state
-//   -----------  -------------------  -----------------------------  ----------------  ----------
-//   idle         kIdle                nothing has needed the node    connect()         connecting
-//   connecting   kConnecting          a dial races with the relays   on_connected()    up
-//   up           kUp                  its cell isn't known yet       on_status()       shown
-//   shown        is_shown()           it may take calls              on_asked()        questioned
-//   questioned   asked, is_waiting()  a ping or a long poll is open  on_status()       shown
-//                                                                    on_overdue()      kept
-//   kept         a copy in kept_      overdue, but still in use      on_heard()        as before
-//                                     while the node is redialled    close_kept()      closed
-//   backing off  kBackingOff          the last connection failed     connect()         connecting
-//
-// fail() leads from any state to backing off. An overdue connection that is only connecting, or
-// whose node has a kept one already, is closed instead of kept. A relayed connection has the same
-// states, and also closes with the connection to its relay. A connection to a load balancer that
-// is connecting or up may also be set aside while another is tried (router_attempts.cc).
+// docs/internals/library.md describes its parts, the search, and the checks of a node's cell.
 //
 // The nodes that a client was given may all leave the cell one day, and the last of them goes soon
 // after it has handed over. So the client knows the members in time: whoever leads is asked for
@@ -41,9 +9,7 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -77,7 +43,6 @@ constexpr int kMaxHops = 2;
 
 class Router {
  public:
-  using Node = KnownNode;
   using Load = LeaderMonitor::Load;
   struct Needs {
     base::Instant by = base::kNever;  // a lease or a call needs the leader; kNever: no lease
@@ -97,19 +62,20 @@ class Router {
   // -- what is known ------------------------------------------------------------------------------
   ConnectionId leader() const;  // 0: none, or it hasn't shown its cell yet
   // The same, or the leader that has fallen silent, until anything else is known. Null, 0: none.
-  const Node* presumed_node() const;
+  const Connection* presumed_connection() const;
+  const std::string& presumed_address() const;  // while there is such a connection
   ConnectionId presumed_leader() const;
   ConnectionId anybody() const;  // to a node that is reached; 0: none is
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
   const ShownCell& cell() const { return cell_; }
   uint64_t cell_id() const { return cell_.id; }
   base::FeatureLevel cell_level() const { return cell_.level; }
-  const std::vector<Node>& nodes() const { return nodes_; }
+  const std::vector<Endpoint>& endpoints() const { return endpoints_; }
   // The node has answered on its present connection, and is of a cell that the client was given.
   bool counts(uint32_t node) const;
   bool was_given(uint32_t node) const { return node < configured_; }
   bool has_named_cell() const { return named_cell_ != 0; }
-  std::optional<uint32_t> node_of(ConnectionId connection) const;
+  std::optional<uint32_t> node_of(ConnectionId id) const { return locate(id, Slot::kCurrent); }
   // "127.0.0.1:7421: connection refused; ...": what stands in the way of finding a leader.
   std::string complaint(base::Instant now) const;
 
@@ -145,8 +111,8 @@ class Router {
   void on_idle() { monitor_.on_idle(); }  // nothing waits for the leader's answers
   // Before each answer, or part of one. A kept connection replaces the one that was dialled anew.
   void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
-  void close_kept(ConnectionId connection, Effects& fx);  // if it is one
-  // After each event. Closes the kept and set-aside connections that another one has replaced.
+  void close_kept(ConnectionId connection, Effects& fx);  // if it is an endpoint's overdue one
+  // After each event. Closes the overdue and racing connections that another one has replaced.
   void close_replaced(Effects& fx);
   std::vector<ConnectionId> take_newly_kept() { return std::exchange(newly_kept_, {}); }
   void dial_lost_members(base::Instant now, Effects& fx);  // after a renewal's answer
@@ -159,7 +125,7 @@ class Router {
   void on_timer(const Load& load, base::Instant now, Effects& fx);
   base::Instant next_timer() const;
   // While there is a leader. Its client is 0 if that node gave none.
-  Ticket take_ticket() { return std::exchange(nodes_[leader_].ticket, {}); }
+  Ticket take_ticket() { return std::exchange(endpoints_[leader_].current()->ticket, {}); }
   // The nodes to be asked for their status; the core sends the questions.
   std::vector<Question> take_questions() { return std::exchange(questions_, {}); }
 
@@ -171,7 +137,7 @@ class Router {
   void connect(uint32_t node, base::Instant now, Effects& fx);
   void allow_relay(uint32_t node, base::Instant now, Effects& fx);  // though no node names it
   // Lets a survey connect again to an endpoint that may lead to another node next time.
-  void set_overdue_attempts_aside(base::Instant now, Effects& fx);
+  void demote_overdue_attempts(base::Instant now, Effects& fx);
   ConnectionId new_connection() { return ++last_connection_; }
   // Every connection is given up: the end.
   void close_all(Effects& fx);
@@ -179,8 +145,7 @@ class Router {
   void check_invariants() const;
 
  private:
-  using Kept = std::map<uint32_t, Node>;  // by index: the node as it was when it became overdue
-  using Attempts = std::multimap<uint32_t, Node>;  // by index: the node as it was when set aside
+  using Slot = Endpoint::Slot;
 
   // router_search.cc
   void round(base::Instant now, Effects& fx);
@@ -189,8 +154,9 @@ class Router {
   base::Instant redial_at(uint32_t node) const;
   bool expects_news() const;
   bool is_named(uint32_t node) const;
-  bool admit(uint32_t node, const StatusResponse& status, base::Instant now, Effects& fx);
-  bool is_second_address(uint32_t node, base::Instant asked_at) const;
+  void record_status(uint32_t node, const StatusResponse& status);
+  void reject_cell(uint32_t node, uint64_t cell, base::Instant now, Effects& fx);
+  bool is_second_address(const Connection& connection, base::Instant asked_at) const;
   void note_named(uint32_t by, const StatusResponse& status, base::Instant now, Effects& fx);
   void accept_leader(uint32_t node, const Load& load, base::Instant now);
 
@@ -198,20 +164,14 @@ class Router {
   Silence::Of kind_of_dial(uint32_t node) const;
   base::Instant overdue_at(uint32_t node) const;
   void on_overdue(uint32_t node, base::Instant now, Effects& fx);
-  Kept::iterator find_kept(ConnectionId connection);
 
   // router_attempts.cc
   bool may_be_balancer(uint32_t node) const;
   bool may_add_attempt(uint32_t node) const;
-  std::vector<ConnectionId> unaccepted_attempts(uint32_t node) const;
   base::Instant next_attempt_at(uint32_t node) const;
-  void set_attempt_aside(uint32_t node);
-  Attempts::iterator find_attempt(ConnectionId connection);
-  // These two do nothing unless the connection was set aside.
-  void resume_attempt(ConnectionId connection);
+  // Promotes the connection if it is a racing attempt. Returns its endpoint if it is then current.
+  std::optional<uint32_t> resume_attempt(ConnectionId connection);
   void forget_attempt(ConnectionId connection);
-  void close_surplus_connects(uint32_t node, Effects& fx);  // before a new one starts
-  void close_attempts(uint32_t node, Effects& fx);
 
   // router_relays.cc
   uint32_t choose_relay(uint32_t target) const;
@@ -219,12 +179,12 @@ class Router {
   void ping_relays(base::Instant now);
   void close_relayed_by_doubted(base::Instant now, Effects& fx);
   base::Instant next_relay_at(uint32_t target) const;
-  static void note_failed_relays(Node& target);
 
   // router.cc
-  std::string condition_of(const Node& node, base::Instant now) const;
+  std::optional<uint32_t> locate(ConnectionId connection, Slot slot) const;
+  std::string condition_of(const Endpoint& endpoint, base::Instant now) const;
   uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);
-  void fail(Node& node, const std::string& why, base::Instant now);
+  void fail(uint32_t node, const std::string& why, base::Instant now, bool kept = false);
   bool is_own_cell(uint64_t cell) const;
   bool is_barred(uint64_t cell) const;
   void take_hint(uint64_t id, const std::string& address, base::Instant now, Effects& fx);
@@ -232,21 +192,17 @@ class Router {
   void lose_leader();
   void ask_leader();
   void learn_members();
-  bool any_up() const;
   base::Instant hint_until() const;
 
   const uint64_t named_cell_;
   base::Random& random_;
-  std::vector<Node> nodes_;
-  Kept kept_;
-  Attempts set_aside_;
-  std::multiset<uint32_t> closed_connects_;  // a node's index for each surplus connect
+  std::vector<Endpoint> endpoints_;
   std::vector<ConnectionId> newly_kept_;
   std::vector<Question> questions_;
   uint32_t leader_ = kNoNode;
   uint32_t doubted_ = kNoNode;  // led, and has fallen silent; its connection may be a kept one
   uint32_t named_ = kNoNode;    // as the leader, by the last follower that answered
-  size_t configured_ = 0;       // the first of nodes_, which are never forgotten
+  size_t configured_ = 0;       // the first of endpoints_, which are never forgotten
   bool members_known_ = false;  // as the present leader knows them
   uint64_t config_version_ = 0;
   ShownCell cell_;         // by the last active leader; an older ballot is never believed again

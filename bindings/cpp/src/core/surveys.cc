@@ -43,30 +43,31 @@ std::vector<Surveys::Question> Surveys::step(Instant now, Effects& fx) {
 }
 
 void Surveys::step(Survey& survey, Instant now, Effects& fx, std::vector<Question>& questions) {
-  using State = Router::Node::State;
   bool retry = survey.next_step <= now;
   if (retry) survey.next_step = now + kSurveyStep;
-  survey.nodes.resize(router_.nodes().size());
+  survey.nodes.resize(router_.endpoints().size());
   bool anybody = std::ranges::any_of(survey.nodes, [](const Asked& it) { return !!it.status; });
   for (uint32_t i = 0; i < survey.nodes.size(); ++i) {
     Asked& asked = survey.nodes[i];
-    const Router::Node& node = router_.nodes()[i];
-    if (node.state == State::kUp) {
+    const Endpoint& node = router_.endpoints()[i];
+    if (node.is_up()) {
       // The router has switched to another connection, which responded first.
-      if (!asked.status && asked.connection != node.connection) asked.request.reset();
+      if (!asked.status && asked.connection != node.connection()) asked.request.reset();
       // One that stands still owes its answer to an earlier question: another one would lie there,
       // too.
-      if (asked.request || (node.asked && now - node.asked_at >= kSurveyWait)) continue;
+      const Connection& current = *node.current();
+      if (asked.request || (current.asked && now - current.asked_at >= kSurveyWait)) continue;
       const bool is_ours = router_.counts(i) || (router_.was_given(i) && !router_.has_named_cell());
       asked.request = is_ours ? survey.request : StatusRequest{};
-      asked.connection = node.connection;
+      asked.connection = node.connection();
       questions.push_back({survey.id, i, *asked.request});
-    } else if (node.state == State::kConnecting) {
+    } else if (node.is_connecting()) {
       router_.allow_relay(i, now, fx);
     } else {
       // Once each; again and again only while nobody at all has answered.
-      const bool again = !anybody && retry && node.retry_at <= now;
-      const bool detours = !node.stranger.empty() && !node.is_detour && !asked.detoured;
+      const bool again = !anybody && retry && node.failures.retry_at <= now;
+      const bool detours =
+          !node.failures.stranger.empty() && !node.seen().is_detour && !asked.detoured;
       if (!asked.tried || again || detours) router_.connect(i, now, fx);
       asked.tried = true;
       asked.detoured |= detours;
@@ -87,7 +88,8 @@ void Surveys::on_status(uint64_t id, uint32_t node, const StatusResponse& status
   }
   asked.status = status;
   survey->first_answer = std::min(survey->first_answer, now);
-  survey->round_trip = std::max(survey->round_trip, router_.nodes()[node].patience.round_trip());
+  survey->round_trip =
+      std::max(survey->round_trip, router_.endpoints()[node].patience().round_trip());
   if (!counts) return;
   for (const auto& member : status.members) router_.find(member.id, member.address, status.cell);
 }
@@ -96,10 +98,11 @@ Instant Surveys::end_of(const Survey& survey) const {
   if (survey.first_answer == kNever) return survey.deadline;
   Instant last = survey.first_answer + survey.round_trip * 2;
   for (uint32_t i = 0; i < survey.nodes.size(); ++i) {
-    const Router::Node& node = router_.nodes()[i];
-    if (survey.nodes[i].status || node.connection == 0) continue;
-    const base::Duration round_trip = std::max(survey.round_trip, node.patience.round_trip());
-    last = std::max(last, std::max(survey.first_answer, node.patience.heard_at()) + round_trip * 2);
+    const Endpoint& node = router_.endpoints()[i];
+    if (survey.nodes[i].status || node.connection() == 0) continue;
+    const base::Duration round_trip = std::max(survey.round_trip, node.patience().round_trip());
+    last =
+        std::max(last, std::max(survey.first_answer, node.patience().heard_at()) + round_trip * 2);
   }
   return std::min(survey.deadline, last + kSurveyWait);
 }
@@ -107,11 +110,11 @@ Instant Surveys::end_of(const Survey& survey) const {
 bool Surveys::is_over(const Survey& survey, Instant now) const {
   if (end_of(survey) <= now) return true;
   bool answered = false;
-  for (uint32_t i = 0; i < router_.nodes().size(); ++i) {
+  for (uint32_t i = 0; i < router_.endpoints().size(); ++i) {
     if (i >= survey.nodes.size()) return false;  // just heard of
     const Asked& asked = survey.nodes[i];
     answered |= asked.status.has_value();
-    bool failed = asked.tried && router_.nodes()[i].state == Router::Node::State::kBackingOff;
+    bool failed = asked.tried && router_.endpoints()[i].is_backing_off();
     if (!asked.status && !failed) return false;
   }
   return answered || router_.refusal().has_value();
@@ -128,9 +131,10 @@ Outcome Surveys::outcome_of(const Survey& survey, Instant now) const {
         Failure{Code::unavailable, "no node of the cell was reached in time (" + why + ")", {}});
   }
   rpc::Vantage vantage;
-  for (const Router::Node& node : router_.nodes()) {
-    if (!node.stranger.empty()) vantage.strangers.emplace_back(node.address, node.stranger);
-    if (!node.last_error.empty()) vantage.errors.emplace_back(node.address, node.last_error);
+  for (const Endpoint& node : router_.endpoints()) {
+    const Endpoint::Failures& failed = node.failures;
+    if (!failed.stranger.empty()) vantage.strangers.emplace_back(node.address, failed.stranger);
+    if (!failed.last_error.empty()) vantage.errors.emplace_back(node.address, failed.last_error);
   }
   return rpc::cell_status(reports, vantage);
 }

@@ -49,7 +49,7 @@ class Surveys {
     StatusRequest request;
     base::Instant deadline;
     base::Instant next_step;
-    std::vector<Asked> nodes;  // indexed like Router::nodes()
+    std::vector<Asked> nodes;  // indexed like Router::endpoints()
     base::Instant first_answer = base::kNever;
     base::Duration round_trip = {};  // to the farthest node that has answered
   };

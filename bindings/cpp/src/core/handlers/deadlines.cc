@@ -21,16 +21,16 @@ Failure out_of_time(const CoreState& s, const Op& op) {
   // If an op is unsent although a leader is known, it is queued behind an unanswered one, so the
   // error names that leader. During a large transfer, an unresponsive leader is more likely slow
   // than dead, so it still counts as the leader until its connection is overdue.
-  const KnownNode* node = s.router.presumed_node();
-  const bool is_in_time = node != nullptr && s.router.node_of(node->connection).has_value();
+  const Connection* presumed = s.router.presumed_connection();
+  const bool is_in_time = presumed != nullptr && s.router.node_of(presumed->id).has_value();
   const bool is_transfer =
-      is_in_time && (node->is_mid_answer || s.outbox.bytes_in_flight() >= kBulkBytes);
-  const ConnectionId leader = is_transfer ? node->connection : s.router.leader();
+      is_in_time && (presumed->is_mid_answer || s.outbox.bytes_in_flight() >= kBulkBytes);
+  const ConnectionId leader = is_transfer ? presumed->id : s.router.leader();
   if (leader == 0 ||
       (op.in_flight != 0 && op.connection != leader && !s.lifeline.is(op.connection))) {
     return {Code::unavailable, s.with_outage("no active leader was found in time") + unknown};
   }
-  const std::string& address = node->address;
+  const std::string& address = s.router.presumed_address();
   return {op.is_mutation() ? Code::unavailable : Code::timeout,
           "the leader (" + address + ") did not answer in time" + unknown,
           {{"leader", address}}};

@@ -22,12 +22,12 @@ std::string subject(CoreState& s, const Session& session) {
   return fmt::format("{} with {}", lease, names.empty() ? "no lock" : names);
 }
 
-// The lifeline and kept connections aren't in the router's list.
+// The lifeline and kept connections aren't an endpoint's current connection.
 std::string address_of(const CoreState& s, ConnectionId connection) {
-  if (const auto index = s.router.node_of(connection)) return s.router.nodes()[*index].address;
-  const KnownNode* leader = s.router.presumed_node();
-  const bool is_to_leader = s.lifeline.is(connection) || connection == s.router.presumed_leader();
-  return leader != nullptr && is_to_leader ? leader->address : "a node";
+  if (const auto index = s.router.node_of(connection)) return s.router.endpoints()[*index].address;
+  const ConnectionId leader = s.router.presumed_leader();
+  const bool is_to_leader = s.lifeline.is(connection) || connection == leader;
+  return leader != 0 && is_to_leader ? s.router.presumed_address() : "a node";
 }
 
 }  // namespace
@@ -63,13 +63,13 @@ void on_lost(CoreState& s, const Session& session, const Failure& why, Effects& 
 // -- nodes ----------------------------------------------------------------------------------------
 
 void on_leader(CoreState& s, Effects& fx) {
-  const KnownNode& leader = *s.router.presumed_node();
-  const uint64_t before = std::exchange(s.reported_leader, leader.id);
+  const uint64_t leader = s.router.presumed_connection()->seen.node_id;
+  const uint64_t before = std::exchange(s.reported_leader, leader);
   if (!fx.wants_log) return;
-  const std::string node = fmt::format("node {} at {}", leader.id, leader.address);
+  const std::string node = fmt::format("node {} at {}", leader, s.router.presumed_address());
   if (before == 0) {
     fx.log(LogLevel::debug, "the leader is " + node);
-  } else if (before == leader.id) {
+  } else if (before == leader) {
     fx.log(LogLevel::info, "reconnected to the leader, " + node);
   } else {
     fx.log(LogLevel::info, fmt::format("the leader has changed from node {} to {}", before, node));

@@ -38,11 +38,11 @@ void ask_at(CoreState& s, ConnectionId connection, Question question, StatusRequ
 }
 
 void ask(CoreState& s, Question question, StatusRequest request, Effects& fx) {
-  const Router::Node& node = s.router.nodes()[question.node];
-  if (node.state != Router::Node::State::kUp) return;
+  const Endpoint& endpoint = s.router.endpoints()[question.node];
+  if (!endpoint.is_up()) return;
   request.wants_ticket = !s.numbers.client();
   s.router.on_asked({question.node, request}, s.now);
-  ask_at(s, node.connection, question, request, fx);
+  ask_at(s, endpoint.connection(), question, request, fx);
 }
 
 void fail_if_refused(CoreState& s, Effects& fx) {
@@ -103,7 +103,7 @@ void send_queued(CoreState& s, Effects& fx) {
     reporting::on_leader(s, fx);
     // G11: the new connection may lead to the same leader at another address. If so, don't abandon
     // the renewals in flight on the old connection, whose responses may be about to arrive.
-    const bool is_same_node = !s.outbox.turn_to_node(s.router.presumed_node()->id);
+    const bool is_same_node = !s.outbox.turn_to_node(s.router.presumed_connection()->seen.node_id);
     requeue_in_flight(s, fx, [&](const Op& op) {
       const bool stays = is_same_node && op.kind == OpKind::kRenew;
       return op.connection != leader && !op.is_for_anybody() && !stays;

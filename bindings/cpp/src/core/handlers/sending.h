@@ -13,7 +13,7 @@ void send_queued(CoreState& s, Effects& fx);
 // Searches for a leader if one is needed, and sends the router's and the surveys' status requests.
 void ask_nodes(CoreState& s, Effects& fx);
 void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx);
-// on_heard() resumes a kept (patience.h) or set-aside connection; close_kept() closes a kept one.
+// on_heard() resumes a kept (patience.h) or racing connection; close_kept() closes a kept one.
 void on_heard(CoreState& s, ConnectionId connection, Effects& fx);
 void close_kept(CoreState& s, ConnectionId connection, Effects& fx);
 // Renews again after renewals have switched connections, since those in flight may be stuck.
