@@ -51,8 +51,6 @@ Outcome run_plan(const Plan& plan, bool trace, Totals& totals) {
   life.add_to(totals);
   afterlife.run(totals);
   totals.events += world.events();
-  world.effects.add(world.events());
-  world.effects.save("seed " + std::to_string(options.seed));
   return {world.failure(), world.now() / kMs};
 }
 

@@ -10,7 +10,6 @@
 #include "lockcore/base/ids.h"
 #include "lockcore/base/random.h"
 #include "tests/sim/task_queue.h"
-#include "tests/unit/bindings/client/effect_digest.h"
 
 namespace holdfast::sim {
 
@@ -57,7 +56,6 @@ class World {
   // By the ID of a library's client: the most requests that it has had outstanding at once. The
   // clients report it for StateChecker, which can't see it in a node's state.
   std::unordered_map<uint64_t, size_t> most_outstanding;
-  client::EffectDigest effects;
 
  private:
   TaskQueue queue_;

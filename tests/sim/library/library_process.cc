@@ -160,7 +160,6 @@ Way LibraryProcess::way_to(const client::Effects::Connect& connect) const {
 
 void LibraryProcess::carry_out() {
   client::Effects& fx = effects_;
-  if (client::EffectDigest::is_wanted()) world_.effects.add(fx, core_, now());
   if (++events_ % kInvariantsEvery == 0) core_.check_invariants();
   if (world_.tracing()) {
     for (const auto& record : fx.log_records) world_.trace(name() + ": " + record.text);

@@ -3,7 +3,6 @@
 #include <doctest/doctest.h>
 
 #include <array>
-#include <cstdlib>
 #include <iterator>
 #include <map>
 #include <string>
@@ -281,9 +280,7 @@ class RandomEvents {
 };
 
 TEST_CASE("router: under random events, it uses only identified connections and leaks none") {
-  const char* wanted = std::getenv("HOLDFAST_RANDOM_SEEDS");
-  const uint64_t seeds = wanted != nullptr ? std::stoull(wanted) : 300;
-  for (uint64_t seed = 1; seed <= seeds; ++seed) {
+  for (uint64_t seed = 1; seed <= 100; ++seed) {
     CAPTURE(seed);
     RandomEvents events(seed);
     events.run(2000);

@@ -14,7 +14,6 @@
 #include "bindings/cpp/src/core/core.h"
 #include "bindings/cpp/src/core/outbox.h"
 #include "bindings/cpp/src/core/sessions.h"
-#include "tests/unit/bindings/client/effect_digest.h"
 
 namespace holdfast::client {
 
@@ -32,8 +31,6 @@ class Script {
       : core({nodes, base::Duration::from_ms(request_timeout_ms), crowd, named_cell}, seed) {
     for (std::string& address : nodes) members.push_back({members.size() + 1, std::move(address)});
   }
-
-  ~Script() { digest_.save(doctest::getContextOptions()->currentTest->m_name); }
 
   // -- the clock and the effects ------------------------------------------------------------------
   template <class Event>
@@ -248,11 +245,6 @@ class Script {
   }
   void take(Effects& fx) {
     core.check_invariants();
-    if (fx.shut_down) {  // no caller can ask for the cause of an outage any more
-      for (const ConnectionId connection : fx.closes) digest_.add(connection);
-    } else if (EffectDigest::is_wanted()) {
-      digest_.add(fx, core, now);
-    }
     for (auto& effect : fx.relays) relays.push_back(address_of(effect.via));
     for (auto& effect : fx.connects) {
       connecting.emplace_back(effect.connection, effect.address + (effect.beside != 0 ? "+" : ""));
@@ -282,8 +274,6 @@ class Script {
     }
     shut_down |= fx.shut_down;
   }
-
-  EffectDigest digest_;
 };
 
 inline base::Error not_leader(const std::string& leader = "") {
