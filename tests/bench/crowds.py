@@ -6,7 +6,6 @@ Memory and processor time are the leader's. Each size gets a fresh cell.
 
 import collections
 import contextlib
-import ctypes
 import dataclasses
 import functools
 import json
@@ -20,6 +19,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from builds import binary, leader_last
 from cell import wait_for
+from cpu_limit import cpu_clock, limited
 from holdfast_service import HoldfastService, resident_mb
 from package_crowds import LANGUAGES, through_failovers
 from report import figure, grid, hardware
@@ -50,10 +50,8 @@ class Leader:
         self.service = service
         self.id = service.cell.wait_leader()
         self.pid = service.cell.nodes[self.id].process.pid
-        self.clock = ctypes.c_int()  # /proc counts in steps of 10 ms
-        if ctypes.CDLL(None).clock_getcpuclockid(self.pid, ctypes.byref(self.clock)) != 0:
-            raise RuntimeError("the leader has ended")
-        self.before_s = time.clock_gettime(self.clock.value)
+        self.clock = cpu_clock(self.pid)
+        self.before_s = time.clock_gettime(self.clock)
         self.before_mb = resident_mb(self.pid)
         self.began = time.monotonic()
 
@@ -61,7 +59,7 @@ class Leader:
         return time.monotonic() - self.began
 
     def processor_s(self) -> float:
-        return time.clock_gettime(self.clock.value) - self.before_s
+        return time.clock_gettime(self.clock) - self.before_s
 
     def times(self, what: str) -> Figures:
         yield Figure(what, "s"), self.wall_s()
@@ -113,7 +111,8 @@ def lift_limit() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors(), descriptors()))
 
 
-def clients(service: HoldfastService, count: int, rest_s: float = 0) -> Figures:
+def clients(service: HoldfastService, count: int, rest_s: float = 0,
+            node_cpu: float | None = None) -> Figures:
     """`rest_s`: between the restart of the killed node and the next failover."""
     cell, leader = service.cell, Leader(service)
     with Helpers() as crowd:
@@ -128,11 +127,11 @@ def clients(service: HoldfastService, count: int, rest_s: float = 0) -> Figures:
         yield Figure("they only renew: processor time for each renewal", "us", rule=""), (
             1e6 * share * RENEWAL_PERIOD_S / count)
 
-        yield from failover(service, crowd, "kill -9", cell.kill)
+        yield from failover(service, crowd, "kill -9", cell.kill, node_cpu)
         cell.start()
         service.wait_settled()
         time.sleep(rest_s)
-        yield from failover(service, crowd, "SIGSTOP", cell.pause)
+        yield from failover(service, crowd, "SIGSTOP", cell.pause, node_cpu)
         for node in cell.nodes:
             cell.resume(node)  # or the status would wait for the stopped one
         status = wait_for(cell.status, "the cell answers")
@@ -140,16 +139,18 @@ def clients(service: HoldfastService, count: int, rest_s: float = 0) -> Figures:
             count - max(int(node.get("leases", 0)) for node in status["nodes"]))
 
 
-def failover(service: HoldfastService, crowd: Helpers, name: str,
-             hurt: Callable[[int], None]) -> Figures:
+def failover(service: HoldfastService, crowd: Helpers, name: str, hurt: Callable[[int], None],
+             node_cpu: float | None) -> Figures:
     def leaders() -> int:
         return sum(line["message"] == "leading"
                    for node in service.cell.nodes.values() for line in node.log())
 
-    before = leaders()
-    hurt(service.cell.wait_leader())
-    began = time.monotonic()
-    lost, left_ms = zip(*(map(int, answer) for answer in crowd.ask()))
+    before, leader = leaders(), service.cell.wait_leader()
+    survivors = [node.process.pid for i, node in service.cell.nodes.items() if i != leader]
+    with limited(survivors, node_cpu):
+        hurt(leader)
+        began = time.monotonic()
+        lost, left_ms = zip(*(map(int, answer) for answer in crowd.ask()))
     yield Figure(f"{name} of the leader: all have renewed", "s", rule=""), time.monotonic() - began
     yield Figure(f"{name}: least time left of a lease of 10 s", "s", rule=""), min(left_ms) / 1000
     yield Figure(f"{name}: new leaders", "", rule=""), leaders() - before
@@ -187,7 +188,8 @@ def holds(language: str, service: HoldfastService, count: int) -> Figures:
 
 
 MOST_CLIENTS = (descriptors() - SPARE_DESCRIPTORS) // 10 * 10
-CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
+TAKE_NODE_CPU = ("clients", "tls-clients")
+CROWDS: dict[str, tuple[Callable[..., Figures], int]] = {
     "clients": (clients, min(7000, MOST_CLIENTS)),
     "tls-clients": (functools.partial(clients, rest_s=30), min(5000, MOST_CLIENTS)),
     "leases": (leases, 100_000),
@@ -211,9 +213,10 @@ def judge(rule: str, tenth: Sequence[float], whole: Sequence[float]) -> dict:
     return {"tenth": small, "all": large, "times": times, "pass": passed.get(rule)}
 
 
-def print_rows(rows: Sequence[dict], output: str, version: str) -> None:
+def print_rows(rows: Sequence[dict], output: str, version: str, node_cpu: float | None) -> None:
     if output == "json":
-        print(json.dumps({"hardware": hardware(), "version": version, "rows": rows}, indent=2))
+        print(json.dumps({"hardware": hardware(), "version": version, "nodeCpu": node_cpu,
+                          "rows": rows}, indent=2))
         return
     lines = [["crowd", "what", "a tenth", "all", "times", "verdict"]]
     lines += ([f"{row['size']:,} {row['crowd']}".replace(",", " "), row["what"],
@@ -225,21 +228,25 @@ def print_rows(rows: Sequence[dict], output: str, version: str) -> None:
           f"Each client is the library's Core with its own connections, on {PROCESSES} threads.",
           f"One process has all holds of a language. It must dial under {FEW_CONNECTIONS} times.",
           f"All nodes and clients share {hardware()}; {version}.", sep="\n")
+    if node_cpu:
+        print(f"During the failovers of clients, each node had {node_cpu} of a core.")
 
 
-def measure_crowds(directory: pathlib.Path, sizes: dict[str, int], rounds: int, output: str) -> int:
+def measure_crowds(directory: pathlib.Path, sizes: dict[str, int], rounds: int, output: str,
+                   node_cpu: float | None = None) -> int:
     """Says each figure on stderr as it comes, prints the table, and returns the exit status."""
     service = HoldfastService(directory, seconds=0)
     samples: dict = collections.defaultdict(lambda: ([], []))  # of a tenth, and of all
     has_failed = False
     try:
         for name, size in list(sizes.items()) * rounds:
+            options = {"node_cpu": node_cpu} if name in TAKE_NODE_CPU else {}
             for side, count in enumerate((size // 10, size)):
                 try:
                     service.start(["--max-connections", str(descriptors())],
                                   "secured" if name == "tls-clients" else "")
                     service.wait_recorded()
-                    for found, value in CROWDS[name][0](service, count):
+                    for found, value in CROWDS[name][0](service, count, **options):
                         samples[name, found][side].append(value)
                         print(f"{count} {name}, {found.what}: {figure(value, found.unit)}",
                               file=sys.stderr)
@@ -251,5 +258,5 @@ def measure_crowds(directory: pathlib.Path, sizes: dict[str, int], rounds: int, 
     finally:
         rows = [{"crowd": name, "size": sizes[name], "what": found.what, "unit": found.unit,
                  **judge(found.rule, *taken)} for (name, found), taken in samples.items()]
-        print_rows(rows, output, service.version())
+        print_rows(rows, output, service.version(), node_cpu)
     return 1 if has_failed or any(row["pass"] is False for row in rows) else 0

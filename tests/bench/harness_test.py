@@ -8,11 +8,13 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 
 from builds import Build
 from cell import wait_for
+from cpu_limit import cpu_clock, limited
 from crowds import Helpers, judge
 from fault_trials import misses_target, summarize
 from holdfast_service import HoldfastService
@@ -121,6 +123,34 @@ def test_a_crowd_under_rules_has_one_thread_and_counts_its_losses(tmp_path):
         for lost in 0, 20:  # the second kill leaves no quorum
             cell.kill(cell.wait_leader())
             assert int(crowd.ask()[0][0]) == lost
+
+
+def test_a_limited_process_gets_only_its_share_and_runs_again_afterwards():
+    with subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy:
+        try:
+            clock, began = cpu_clock(busy.pid), time.monotonic()
+            with limited([busy.pid], 0.05):
+                before_s = time.clock_gettime(clock)
+                wait_for(lambda: time.clock_gettime(clock) > before_s + 0.1, "it makes progress")
+                wait_for(lambda: state_of(busy.pid) == "T", "it is paused", interval=0.001)
+            # A late check lets it overdraw, so this allows three times its share.
+            assert time.monotonic() - began > 0.1 / 0.15
+            assert state_of(busy.pid) != "T"
+        finally:
+            busy.kill()
+
+
+def state_of(pid):
+    return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+
+
+@pytest.mark.parametrize("arguments", [
+    ["--node-cpu", "0.1"], ["--crowds", "leases", "--node-cpu", "0.1"],
+    ["--crowds", "--node-cpu", "0"], ["--crowds", "--node-cpu", "9"]])
+def test_node_cpu_needs_a_share_and_a_failover_of_clients(arguments):
+    done = subprocess.run([sys.executable, RUN, *arguments], capture_output=True, text=True)
+    assert done.returncode == 2
+    assert "error: --node-cpu" in done.stderr
 
 
 def test_a_gap_in_grants_ends_with_the_fault_but_a_later_loss_counts():
