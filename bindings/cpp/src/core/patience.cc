@@ -74,7 +74,10 @@ Instant Patience::overdue_at(Silence silence) const {
 }
 
 Duration Patience::least_wait(const Silence& silence) const {
-  const Duration least = limit_of(silence.of) + round_trip();
+  Duration least = limit_of(silence.of) + round_trip();
+  if (silence.is_in_queue && silence.leases_end != kNever) {
+    least = std::max(least, std::min((silence.leases_end - silence.since) * 3 / 4, kMaxSpare));
+  }
   if (silence.needed_by == kNever) return least;
   return std::max(least, std::min((silence.needed_by - silence.since) / 3, kMaxSpare));
 }

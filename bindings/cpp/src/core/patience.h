@@ -12,7 +12,8 @@
 //
 // - least_wait(): the limit for this kind of connection, plus a round trip. With leases, it is at
 //   least a third of the time until a lease or a call needs the leader, up to 5 s, because many
-//   clients that reconnect at once would overload a node.
+//   clients that reconnect at once would overload a node. A new connection in a busy leader's queue
+//   gets three quarters of a lease's remaining time, also up to 5 s.
 // - link_wait(): the time that a slow or distant link may need, because a large transfer restarts
 //   if a new connection responds first. It doubles each time that the node was overdue, but is at
 //   most half of a lease's remaining time. For a dial it doubles only once, unless the dial goes
@@ -61,6 +62,7 @@ struct Silence {
   base::Duration farthest = {};             // the longest round trip to any node
   size_t upload_bytes = 0;                  // size of the unanswered commands
   bool is_mid_answer = false;               // a large response has partly arrived
+  bool is_in_queue = false;                 // see Router::is_in_leaders_queue()
 };
 
 // Tracks the timing of the connections to one node, and computes their timeouts.

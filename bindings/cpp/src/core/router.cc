@@ -257,7 +257,9 @@ void Router::on_connected(ConnectionId connection, Instant now, Route route) {
   endpoint.failures.last_error.clear();
   if (*index == leader_) monitor_.on_connected(now);
   const bool has_rival = endpoint.overdue() != nullptr || !endpoint.racing().empty();
-  if (*index == leader_ || seeking_ || has_rival) questions_.push_back({*index});
+  // Identify a standby connection now, so that follow_report() can use it after a failover.
+  const bool is_standby = endpoint.current()->waits_for_naming;
+  if (*index == leader_ || seeking_ || has_rival || is_standby) questions_.push_back({*index});
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
@@ -356,8 +358,11 @@ void Router::on_config(uint64_t version) {
 }
 
 void Router::ask_leader() {
-  const bool is_queued = std::ranges::count(questions_, leader_, &Question::node) > 0;
-  if (!is_queued && !endpoints_[leader_].current()->asked) questions_.push_back({leader_});
+  const Connection& current = *endpoints_[leader_].current();
+  // After follow_report(), the long poll is still due, and a ping would only lengthen the queue.
+  if (current.asked || (current.is_waiting() && !members_known_)) return;
+  if (std::ranges::count(questions_, leader_, &Question::node) == 0)
+    questions_.push_back({leader_});
 }
 
 // How long a hint is believed whose node hasn't shown its cell yet.

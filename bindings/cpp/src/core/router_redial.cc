@@ -27,6 +27,17 @@ Silence::Of Router::kind_of_dial(uint32_t index) const {
   return endpoint.failures.was_silent ? Silence::Of::kDialAfterSilence : Silence::Of::kDial;
 }
 
+// G11: whether the reported leader has accepted a connection during this search, but has yet to
+// respond. It is then probably busy with other clients, and a reconnect would only join the end of
+// its queue. That doesn't hold for a relay or a load balancer, nor after a timeout.
+bool Router::is_in_leaders_queue(uint32_t index) const {
+  const Endpoint& endpoint = endpoints_[index];
+  const bool is_new = endpoint.is_up() && !endpoint.is_identified() &&
+                      endpoint.patience().heard_at() >= seeking_since_;
+  return is_new && is_named(index) && endpoint.current()->route == Route::kDirect &&
+         cell_.lists(endpoint.address) && !endpoint.failures.was_silent;
+}
+
 Instant Router::overdue_at(uint32_t index) const {
   using Of = Silence::Of;
   const Connection& current = *endpoints_[index].current();
@@ -40,6 +51,7 @@ Instant Router::overdue_at(uint32_t index) const {
     silent.upload_bytes = needs_.upload_bytes;
   }
   silent.is_mid_answer = current.is_mid_answer;
+  silent.is_in_queue = is_in_leaders_queue(index);
   return current.seen.patience.overdue_at(silent);
 }
 

@@ -209,7 +209,7 @@ bool Router::is_second_address(const Connection& connection, Instant asked_at) c
   return leader() != 0 || asked_at < present->asked_at;
 }
 
-// Records that node `by` has named a leader. Only that leader's own status is accepted as proof.
+// Records that node `by` has named a leader.
 void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, Effects& fx) {
   const uint32_t index = find_and_keep(status.leader, status.leader_address, status.cell);
   if (index == kNoNode) return;
@@ -224,6 +224,18 @@ void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, 
   // Schedule a ping: a pending long poll may mean a leader that isn't active yet, or a dead link.
   const Duration wait = named->seen.patience.least_wait(silence(Silence::Of::kLeader, now));
   named->ping_at = std::min(named->ping_at, now + wait / 2);
+  follow_report(*named, status, now, fx);
+}
+
+// G11: a new leader owes a status to every client, and renewals must not wait behind all of those.
+// So treat a follower's report of a newer ballot as a hint. That is safe even if it is wrong,
+// because only the active leader acknowledges a call.
+void Router::follow_report(const Connection& named, const StatusResponse& report, Instant now,
+                           Effects& fx) {
+  if (report.cell != cell_.id || report.ballot <= cell_.ballot) return;
+  // Only an identified connection has a long poll. If it also has a ping, it may be dead.
+  if (named.seen.cell.id != cell_.id || !named.is_waiting() || named.asked) return;
+  take_hint(report.leader, report.leader_address, now, fx);
 }
 
 void Router::accept_leader(uint32_t index, const Load& load, Instant now) {
