@@ -85,7 +85,7 @@ def check_revoking_and_restoring(hosts):
     hosts.run("scp -r holdfast-cell/lock2 root@lock2:")
     hosts.run(f"cd lock2\n{NEW_HOST}test -e /run/holdfast-backup.timer", "lock2")
     hosts.run(IDS.replace("3=", "6=") + RESTORE + leaked)  # the backup has no ban
-    assert "don't count" not in hosts.run("exec 2>&1\n" + BAN_AGAIN)
+    assert "access rules are disabled" not in hosts.run("exec 2>&1\n" + BAN_AGAIN)
     assert hosts.attempt(leaked).returncode == 77
     await_health(hosts)
     hosts.run(WORKER_WORKS + "ssh root@lock1 test -s '/var/lib/holdfast.old.*/log.db'")
