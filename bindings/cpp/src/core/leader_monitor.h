@@ -33,7 +33,7 @@ class LeaderMonitor {
   void stop() { check_at_ = ping_until_ = base::kNever; }
   void on_connected(base::Instant now) { heard_at_ = now; }
   void on_heard(base::Instant now);
-  void on_status(const Load& load, base::Instant now);  // it confirms that the node leads
+  void on_status(const Load& load, base::Instant now);  // a status says that the node leads
   void on_sent(base::Duration patience, bool has_leader, base::Instant now);
   void on_idle();
   // Returns true if the caller must ping the leader now.

@@ -158,7 +158,7 @@ class Router {
   void reject_cell(uint32_t node, uint64_t cell, base::Instant now, Effects& fx);
   bool is_second_address(const Connection& connection, base::Instant asked_at) const;
   void note_named(uint32_t by, const StatusResponse& status, base::Instant now, Effects& fx);
-  void follow_report(const Connection& named, const StatusResponse& report, base::Instant now,
+  void follow_report(const StatusResponse& report, const Load& load, base::Instant now,
                      Effects& fx);
   void accept_leader(uint32_t node, const Load& load, base::Instant now);
 

@@ -195,6 +195,7 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
   if (index == leader_) lose_leader();
   if (seeking_ && status.leader != 0 && status.leader != status.node.id) {
     note_named(index, status, now, fx);
+    follow_report(status, load, now, fx);
   }
 }
 
@@ -224,18 +225,20 @@ void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, 
   // Schedule a ping: a pending long poll may mean a leader that isn't active yet, or a dead link.
   const Duration wait = named->seen.patience.least_wait(silence(Silence::Of::kLeader, now));
   named->ping_at = std::min(named->ping_at, now + wait / 2);
-  follow_report(*named, status, now, fx);
 }
 
 // G11: a new leader owes a status to every client, and renewals must not wait behind all of those.
 // So treat a follower's report of a newer ballot as a hint. That is safe even if it is wrong,
 // because only the active leader acknowledges a call.
-void Router::follow_report(const Connection& named, const StatusResponse& report, Instant now,
+void Router::follow_report(const StatusResponse& report, const Load& load, Instant now,
                            Effects& fx) {
-  if (report.cell != cell_.id || report.ballot <= cell_.ballot) return;
-  // Only an identified connection has a long poll. If it also has a ping, it may be dead.
-  if (named.seen.cell.id != cell_.id || !named.is_waiting() || named.asked) return;
+  if (named_ == kNoNode || report.cell != cell_.id || report.ballot <= cell_.ballot) return;
+  // Only an identified connection has a long poll.
+  const Connection* named = endpoints_[named_].current();
+  if (named == nullptr || named->seen.cell.id != cell_.id || !named->is_waiting()) return;
+  if (named->asked || named_ == doubted_) return;  // the connection may be dead
   take_hint(report.leader, report.leader_address, now, fx);
+  if (leader() != 0) monitor_.on_status(load, now);
 }
 
 void Router::accept_leader(uint32_t index, const Load& load, Instant now) {

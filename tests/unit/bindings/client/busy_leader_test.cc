@@ -71,6 +71,20 @@ TEST_CASE_FIXTURE(BusyLeader, "busy leader: a report doesn't replace the check o
   CHECK(count<RenewRequest>() == 0);
 }
 
+TEST_CASE_FIXTURE(BusyLeader, "busy leader: a report doesn't hide a dead connection") {
+  acquire(2, session, std::nullopt);
+  lose_leader();
+  nodes['b'].is_stopped = false;
+  jammed = open.at("b:1");
+  elect(2);
+  run(0);
+  CHECK(core.router().leader() == jammed);
+  run_until([this] { return core.router().leader() == 0; });
+  run(100);  // node c repeats its report
+  CHECK(core.router().leader() == 0);
+  CHECK(run_until([this] { return open.at("b:1") != jammed; }) < 3000);
+}
+
 TEST_CASE_FIXTURE(BusyLeader, "busy leader: a node that isn't active yet causes no busy loop") {
   run(3000);
   lose_leader();
