@@ -20,7 +20,7 @@ class RandomEvents {
  public:
   explicit RandomEvents(uint64_t seed)
       : random_(seed),
-        script_(draw_endpoints(), 5000, seed, kCrowd, random_.chance(0.25) ? kOwnCell : 0),
+        script_(draw_client(seed)),
         misrouting_(random_.chance(0.5) ? 0 : 0.2),
         churn_(random_.chance(0.1) ? 1 : 0.2) {}
 
@@ -71,7 +71,7 @@ class RandomEvents {
     return *std::next(range.begin(), static_cast<ptrdiff_t>(random_.below(range.size())));
   }
 
-  std::vector<std::string> draw_endpoints() {
+  Script draw_client(uint64_t seed) {
     const std::vector<std::vector<std::string>> lists{{"a:1", "b:1", "c:1"},
                                                       {"a:1", "b:1", "c:1", "gone:1"},
                                                       {"b:1"},
@@ -80,7 +80,8 @@ class RandomEvents {
                                                       {"lb:1", "c:1"},
                                                       {"unix:/s"},
                                                       {"unix:/s", "lb:1"}};
-    return any_of(lists);
+    const uint64_t named_cell = random_.chance(0.25) ? kOwnCell : 0;
+    return Script(any_of(lists), 5000, seed, kCrowd, named_cell);
   }
 
   // Some events stop for a while, which produces timeouts, overdue connections and races.
