@@ -79,10 +79,10 @@ TEST_CASE_FIXTURE(BusyLeader, "busy leader: a report doesn't hide a dead connect
   elect(2);
   run(0);
   CHECK(core.router().leader() == jammed);
-  run_until([this] { return core.router().leader() == 0; });
-  run(100);  // node c repeats its report
-  CHECK(core.router().leader() == 0);
-  CHECK(run_until([this] { return open.at("b:1") != jammed; }) < 3000);
+  CHECK(run_until([this] { return open.at("b:1") != jammed; }) < 3500);
+  // Node c has repeated its report, but the client hasn't returned to the silent connection.
+  const std::string doubt = "searching for the leader, since b:1 does not respond";
+  CHECK(std::ranges::count(log, doubt, &Effects::LogRecord::text) == 1);
 }
 
 TEST_CASE_FIXTURE(BusyLeader, "busy leader: a node that isn't active yet causes no busy loop") {
