@@ -82,12 +82,14 @@ class Container:
 @dataclass(frozen=True)
 class StatefulSet:
     replicas: int
+    service: str
     container: Container
 
     @staticmethod
     def of(found: Json) -> StatefulSet:
         spec = found["spec"]
-        return StatefulSet(spec.get("replicas", 1), Container.of(spec["template"]["spec"]))
+        return StatefulSet(spec.get("replicas", 1), spec.get("serviceName", ""),
+                           Container.of(spec["template"]["spec"]))
 
 
 @dataclass(frozen=True)
@@ -184,9 +186,16 @@ class Cluster:
 
     # -- pods and claims ---------------------------------------------------------------------------
 
+    def _labelled_pods(self) -> list[Json]:
+        return self._kubectl.get_all("pods", "-l", f"app.kubernetes.io/name={NAME}")
+
     def pods(self) -> dict[int, Pod]:
-        found = self._kubectl.get_all("pods", "-l", f"app.kubernetes.io/name={NAME}")
-        return {index: Pod.of(each) for index, each in by_index(f"{NAME}-", found)}
+        return {index: Pod.of(each) for index, each in by_index(f"{NAME}-", self._labelled_pods())}
+
+    def renamed_pods(self) -> list[str]:
+        """Pods that the cell's Services select, but with other names, as after a name prefix."""
+        names = (each["metadata"]["name"] for each in self._labelled_pods())
+        return [name for name in names if index_after(f"{NAME}-", name) is None]
 
     def claims(self) -> dict[int, Claim]:
         # Not by label: the StatefulSet also uses a claim that somebody else has created.

@@ -13,6 +13,7 @@ class Plan:
     outcome: str  # printed at the end, also if there are no steps
     needs_confirmation: bool = True
     notes: list[str] = field(default_factory=list)
+    premise: str = ""  # a fact from the notes that must still hold after the confirmation
     steps: list[tuple[str, Callable[[], object]]] = field(default_factory=list)
 
     def add(self, description: str, action: Callable[..., object], *arguments: object) -> None:
@@ -55,7 +56,7 @@ def carry_out(make_plan: Callable[[], Plan], *, dry_run: bool, confirmed: bool) 
         confirm()
         # The question may have been open for hours, in which a lost node or a leader came back.
         shown, plan = plan, make_plan()
-        if plan.descriptions() != shown.descriptions():
+        if (plan.descriptions(), plan.premise) != (shown.descriptions(), shown.premise):
             raise Failure("the cell has changed since the plan was shown, so it wasn't carried "
                           "out. Run the command again to see the new plan")
     plan.run()

@@ -52,9 +52,9 @@ def refuse_remains(deployment: Deployment, has_ids: bool) -> None:
     if remains:
         raise Failure(
             f"this namespace has had a cell, and still has {', '.join(remains)}. A new cell could "
-            "grant locks that are still held. If the volumes are intact, start the cell again with "
-            "`kubectl apply`. Otherwise use `kubectl holdfast restore` or `recover`, or delete "
-            "these objects to start afresh")
+            "grant locks that are still held. If the volumes are intact, and don't come from "
+            "snapshots, start the cell again with `kubectl apply`. Otherwise use `kubectl holdfast "
+            "restore` or `recover`, or delete these objects to start afresh")
 
 
 def plan_for_existing_cell(deployment: Deployment, has_ids: bool) -> Plan:

@@ -20,7 +20,8 @@ import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 
-from ..cluster import FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, Pod, pod_name
+from ..cell import View
+from ..cluster import FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, NAME, STUCK_POD_ADVICE, Pod, pod_name
 from ..console import Failure, NotYet, say
 from ..deployment import Deployment
 from ..journal import COPYING, GENERATING, RESTORE, STARTING, STOPPING
@@ -55,7 +56,11 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
     if progress.phase == STOPPING:
         check_template(deployment, progress)
         source.check_before_stopping(restore.pod_count)
-        steps.notes += check_old_cell(deployment, progress)
+        # Pods that were copied from another namespace see the original cell's leader.
+        view = next((view for view in deployment.cell.views()
+                     if view.leader and view.leader.pod is not None), None)
+        steps.premise = view.cell if view else ""
+        steps.notes += check_old_cell(deployment, progress, view)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
     steps.notes += [f"the claim of {pod_name(index)} is being deleted, so its data will be lost."
@@ -113,16 +118,20 @@ def check_template(deployment: Deployment, progress: Progress) -> None:
     if MAINTENANCE not in stateful_set.container.script or not stateful_set.container.uses_volume:
         raise Failure(f"the StatefulSet's pods ignore {MAINTENANCE}, or keep their data outside "
                       "their volumes. First apply the current manifest with `kubectl apply`")
+    advice = "Restore a cell with other names by hand: see Restoring in backup.md"
+    if stateful_set.service != NAME:
+        raise Failure(f"the StatefulSet's Service is {stateful_set.service}, but the new nodes "
+                      f"would look for each other through the Service {NAME}. {advice}")
+    if progress.applies_manifest and (others := deployment.cluster.renamed_pods()):
+        raise Failure(f"the pod {others[0]} has the cell's label, but isn't in the StatefulSet "
+                      f"{NAME}, so it would keep running beside the new cell. {advice}")
 
 
-def check_old_cell(deployment: Deployment, progress: Progress) -> list[str]:
+def check_old_cell(deployment: Deployment, progress: Progress, view: View | None) -> list[str]:
     """Refuses a TTL that the cell shows to be too short. Returns notes on what will be replaced."""
     if progress.applies_manifest:
         return ["this namespace has no cell to stop. If the source's cell still runs elsewhere, "
                 "both cells will grant the same locks."]
-    # Pods that were copied from another namespace see the original cell's leader.
-    view = next((view for view in deployment.cell.views()
-                 if view.leader and view.leader.pod is not None), None)
     if view is None:
         pods = deployment.cluster.pods()
         states = "; ".join(deployment.cluster.describe(index, pod) for index, pod in pods.items())

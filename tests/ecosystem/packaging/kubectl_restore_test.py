@@ -170,3 +170,35 @@ def test_recover_starts_volumes_that_were_moved_to_another_namespace(operator):
     operator.plugin("recover -n drill --longest-ttl 1s --yes")
     check_restored(operator, "moved")
     assert operator.members()[0]["address"] == address_of(0, "drill")
+
+
+def test_restore_stops_if_the_leader_comes_back_while_the_question_is_open(operator):
+    operator.deploy()
+    operator.plugin("backup cell.hf")
+    cluster = operator.cluster
+    cluster.kill_machine(1)
+    cluster.kill_machine(2)
+    operator.wait_until(lambda: not cluster.is_ready(cluster.pods[0]), "holdfast-0 stays ready")
+    process = operator.start_plugin(RESTORE)
+    assert any("the cell has no leader" in line for line in process.stdout)
+    cluster.dead_machines.clear()
+    operator.wait_until_ready(3)
+    assert "has changed" in operator.finish(process, "y\n") and process.returncode == 1
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
+
+
+def test_a_cell_with_other_names_is_neither_replaced_nor_duplicated(operator):
+    operator.deploy()
+    operator.plugin("backup cell.hf")
+    cluster = operator.cluster
+    cluster.stateful_set["spec"]["serviceName"] = "peers"
+    for command in RESTORE, "recover --longest-ttl 1s":
+        operator.refuses(command, "the StatefulSet's Service is peers")
+
+    # With a name prefix, the plugin finds only the pods, by their label.
+    with cluster.lock:
+        cluster.dead_machines.update(cluster.pods)  # so that they stay without the StatefulSet
+        cluster.stateful_set = None
+        for pod in cluster.pods.values():
+            pod.name = "prod-" + pod.name
+    operator.refuses(RESTORE + " --dry-run", "the pod prod-holdfast-0")
