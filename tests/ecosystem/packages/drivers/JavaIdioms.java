@@ -55,6 +55,7 @@ final class JavaIdioms {
   private static final Client RIVAL = Client.connect();
   private static final Logger LOGGER = Logger.getLogger("holdfast");
   private static final List<String> WARNINGS = new CopyOnWriteArrayList<>();
+  private static final List<Thread> LOGGING_THREADS = new CopyOnWriteArrayList<>();
 
   private final Client client = Client.connect();
   private final String name;
@@ -516,7 +517,29 @@ final class JavaIdioms {
     expect(List.of(), ownerWarnings());
     expect(false, byName.tryLock());
     expect(false, byName.tryLock(1, MILLISECONDS));
+    await(() -> !ownerWarnings().isEmpty(), "the warning");
+    client.close(); // flushes the log
     expect(List.of("\"worker-17\", calls unlock(); that thread has terminated"), ownerWarnings());
+  }
+
+  public void tryLockOfLostLockDoesNotWaitForTheLogger() throws Exception {
+    DistributedLock byName = client.getLock(name, SOON_LOST);
+    byName.lock();
+    get(byName.grant().lost());
+    var contender = new Task<>(byName::tryLock);
+    expect(false, get(contender));
+    await(() -> !ownerWarnings().isEmpty(), "the warning");
+    expect(false, LOGGING_THREADS.contains(contender.thread));
+  }
+
+  public void unnamedOwnerIsReportedByItsThreadId() throws Exception {
+    DistributedLock byName = client.getLock(name, SOON_LOST);
+    Thread.currentThread().setName("");
+    byName.lock();
+    get(byName.grant().lost());
+    expect(false, get(new Task<>(byName::tryLock)));
+    await(() -> !ownerWarnings().isEmpty(), "the warning");
+    expect(List.of("#" + Thread.currentThread().getId() + ", calls unlock()"), ownerWarnings());
   }
 
   public void lossIsReportedIfAnotherThreadIsAlreadyWaiting() throws Exception {
@@ -550,6 +573,7 @@ final class JavaIdioms {
     });
     lock.unlock();
     get(contender);
+    client.close(); // flushes the log
     expect(List.of(), ownerWarnings());
   }
 
@@ -701,7 +725,8 @@ final class JavaIdioms {
 
   /** Gives each case a thread. */
   public static void main(String[] args) {
-    LOGGER.setFilter(line -> WARNINGS.add(line.getMessage()));
+    LOGGER.setFilter(
+        line -> LOGGING_THREADS.add(Thread.currentThread()) && WARNINGS.add(line.getMessage()));
     new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
       String[] words = line.split(" ");
       new Thread(() -> System.out.println(words[0] + " " + outcome(words[1]))).start();

@@ -2,7 +2,6 @@ package holdfast;
 
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.function.Consumer;
 
 /**
  * Warns once per hold if a thread waits for a lost {@link DistributedLock} that its owner hasn't
@@ -10,7 +9,13 @@ import java.util.function.Consumer;
  * this class too, so it must not use a mutex.
  */
 final class LostLockWatch {
-  private record Owner(String lock, Grant grant, Thread thread, String threadName) {}
+  private record Owner(String lock, Grant grant, Thread thread, String threadName) {
+    /** Virtual threads have no name by default, and their toString() takes a mutex. */
+    @SuppressWarnings("deprecation") // threadId() requires Java 19
+    String describeThread() {
+      return threadName.isEmpty() ? "#" + thread.getId() : Json.write(threadName);
+    }
+  }
 
   private final AtomicInteger waiters = new AtomicInteger();
   // The current owner. It is null once the owner has called unlock(), or has been reported.
@@ -19,10 +24,8 @@ final class LostLockWatch {
   /** The calling thread has become the owner. */
   void onLocked(String lock, Grant grant, Log log) {
     Thread thread = Thread.currentThread();
-    // Virtual threads have no name by default, but toString() includes their ID.
-    String name = thread.getName().isEmpty() ? thread.toString() : Json.write(thread.getName());
-    unreported.set(new Owner(lock, grant, thread, name));
-    grant.afterLoss = () -> check(log::enqueue);
+    unreported.set(new Owner(lock, grant, thread, thread.getName()));
+    grant.afterLoss = () -> check(log);
     if (!grant.held()) { // it may have been lost before afterLoss was set
       Loop.MAIN.execute(grant.afterLoss);
     }
@@ -36,20 +39,21 @@ final class LostLockWatch {
   /** A thread other than the owner is about to compete for the lock. */
   void beginWait(Log log) {
     waiters.incrementAndGet();
-    check(log::warn);
+    check(log);
   }
 
   void endWait() {
     waiters.decrementAndGet();
   }
 
-  private void check(Consumer<String> warn) {
+  private void check(Log log) {
     Owner owner = unreported.get();
     if (owner != null && waiters.get() > 0 && !owner.grant.held()
         && unreported.compareAndSet(owner, null)) {
-      warn.accept("lock " + Json.write(owner.lock) + " was lost, but other threads can't acquire it"
-          + " until its owner, thread " + owner.threadName + ", calls unlock()"
-          + (owner.thread.isAlive() ? "" : "; that thread has terminated"));
+      // Log asynchronously, because a slow logger must not delay tryLock().
+      Loop.MAIN.execute(() -> log.enqueue("lock " + Json.write(owner.lock) + " was lost, but other"
+          + " threads can't acquire it until its owner, thread " + owner.describeThread()
+          + ", calls unlock()" + (owner.thread.isAlive() ? "" : "; that thread has terminated")));
     }
   }
 }
