@@ -270,7 +270,8 @@ void add_enable(Verbs& verbs, CLI::App* group) {
       return kExitNo;
     }
     cell.enable_rules(true);
-    note_unless_quiet(context, "access rules are enabled");
+    // A repeated command stays silent, because cron would mail its output.
+    if (!rules.enabled) note_unless_quiet(context, "access rules are enabled");
     return kExitDone;
   });
 }

@@ -68,6 +68,7 @@ def test_sizes_that_the_caller_may_not_see_are_dashes(cell, folder, alice):
     wait_for(lambda: "access rules are enabled" in alice.run("acl", "enable").stderr,
              "the rules are enabled", 60)
     assert "disabled" not in alice.run("acl", "ls").stderr
+    assert alice.run("acl", "enable").stderr == ""
     with shell_of(cell, folder, "guest") as guest:
         wait_for(lambda: sizes(guest) == ["-"] * 3, lambda: sizes(guest))
     assert "-" not in sizes(alice)
