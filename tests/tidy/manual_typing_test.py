@@ -33,7 +33,7 @@ follow_imports = skip
 IMPORTS = """
 import asyncio
 import concurrent.futures
-from typing import Any
+from typing import Any, Literal
 
 import holdfast
 from holdfast import aio
@@ -65,7 +65,16 @@ async def work(grant: aio.Grant, task: asyncio.Task[None]) -> bool:
     "released": """
 def modes(grant: holdfast.Grant) -> list[str]:
     found = [grant.mode]
+    found.append("unknown")
     return found
+
+Mode = Literal["exclusive", "shared", "null", "concurrent-read", "concurrent-write",
+               "protected-read", "protected-write"]
+
+class LoggingFence(holdfast.Fence):
+    def admit(self, lock: str, token: int, mode: Mode = "exclusive") -> None:
+        print(lock, token)
+        super().admit(lock, token, mode)
 
 def lead(election: holdfast.Election, timeout: float | None) -> int:
     grant = election.campaign(b"me")

@@ -58,7 +58,7 @@ class Grant(Facade[holdfast.Grant]):
         return self._known().token
 
     @property
-    def mode(self) -> str:
+    def mode(self) -> Mode | Any:
         return self._known().mode
 
     @property

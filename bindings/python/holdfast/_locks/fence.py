@@ -69,7 +69,7 @@ class Fence:
     def __init__(self) -> None:
         self._admitted: dict[str, set[tuple[str, int]]] = {}
 
-    def admit(self, lock: str, token: int, mode: str = "exclusive") -> None:
+    def admit(self, lock: str, token: int, mode: Mode = "exclusive") -> None:
         """Fenced: a newer holder, whose mode doesn't go together with this one, was seen."""
         token, kind = _checked(lock, token, mode)
         # No mutex, which a signal handler or a forked child could find locked. Each operation on
@@ -128,7 +128,7 @@ class SqliteFence:
         self._database = Database(database)
         self._database.run(lambda cursor: cursor.execute(_TABLE))
 
-    def admit(self, lock: str, token: int, mode: str = "exclusive") -> None:
+    def admit(self, lock: str, token: int, mode: Mode = "exclusive") -> None:
         """Fenced: a newer holder, whose mode doesn't go together with this one, was seen.
 
         If no transaction is open, this begins one, which the caller commits after the write. If it
@@ -238,7 +238,7 @@ class FileFence:
         with failures_about():
             self._native = _holdfast.new_file_fence(os.fspath(file), marks)
 
-    def admit(self, lock: str, token: int, mode: str = "exclusive") -> Admission:
+    def admit(self, lock: str, token: int, mode: Mode = "exclusive") -> Admission:
         """Waits until the previous admission has ended, also this thread's; Ctrl-C ends the wait.
 
         Fenced: a newer holder, whose mode doesn't go together with this one, was seen.
@@ -249,7 +249,7 @@ class FileFence:
             return Admission(green.aside(lambda: self._native.admit(lock, token, kind)), pid)
 
     def replace(self, lock: str, token: int, data: bytes | bytearray | memoryview,
-                mode: str = "exclusive") -> None:
+                mode: Mode = "exclusive") -> None:
         """Puts a file with these bytes in its place, whole or not at all, durable on return.
 
         It keeps the owner, group, mode, access list and user attributes of the old one. Only root

@@ -67,8 +67,9 @@ class Grant(Claim):
         self._know_outcome()
         return self._native.token
 
+    # Mode lets a fence accept the result. Any keeps code valid that treats it as any str.
     @property
-    def mode(self) -> str:
+    def mode(self) -> Mode | Any:
         self._know_outcome()
         return self._native.mode
 
