@@ -114,8 +114,18 @@ func (c *cell) explain(kind, cause error) error {
 	if details == "" || cause == nil && kind == context.Canceled {
 		return kind
 	}
-	return &causedError{kind, cause, details}
+	explained := &causedError{kind, cause, details}
+	if cause == nil && kind == context.DeadlineExceeded {
+		return timeoutError{explained}
+	}
+	return explained
 }
+
+// timeoutError is a [net.Error], like the context.DeadlineExceeded that it explains.
+type timeoutError struct{ *causedError }
+
+func (timeoutError) Timeout() bool   { return true }
+func (timeoutError) Temporary() bool { return true }
 
 // unreachable explains an error of this kind, with the last attempt's error as its cause.
 func (c *cell) unreachable(kind error) error { return c.explain(kind, c.lastFailure()) }

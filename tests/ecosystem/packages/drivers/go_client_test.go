@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -129,6 +130,8 @@ func TestADeadlineNamesEachEndpointAndKeepsItsCause(t *testing.T) {
 	}
 	if err := describe(silent); errors.Unwrap(err) != nil {
 		t.Fatalf("%v has a cause", err)
+	} else if timeout, ok := err.(net.Error); !ok || !timeout.Timeout() {
+		t.Fatalf("%v is not a net.Error that reports a timeout", err)
 	}
 	err := describe(missing, silent)
 	if !errors.Is(err, syscall.ENOENT) || !strings.Contains(err.Error(), missing+": ") {
