@@ -24,17 +24,16 @@
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>${compiler.version}</version>
+        <configuration>
+          <compileSourceRoots>
+            <compileSourceRoot>${project.build.sourceDirectory}</compileSourceRoot>
+            <compileSourceRoot>${project.basedir}/module</compileSourceRoot>
+          </compileSourceRoots>
+        </configuration>
       </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
         <version>${jar.version}</version>
-        <configuration>
-          <archive>
-            <manifestEntries>
-              <Automatic-Module-Name>holdfast</Automatic-Module-Name>
-            </manifestEntries>
-          </archive>
-        </configuration>
       </plugin>
     </plugins>
   </build>

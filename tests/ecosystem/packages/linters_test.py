@@ -122,6 +122,12 @@ def test_java(tmp_path):
         linter(java_sources(), tmp_path)
 
 
+def test_javas_module_descriptor(tmp_path):
+    """Apart from test_java, because the test code is not in the module."""
+    descriptor = ROOT / "bindings/java/module/module-info.java"
+    javac([descriptor, *ROOT.glob("bindings/java/src/**/*.java")], tmp_path)
+
+
 # -- planted errors --------------------------------------------------------------------------------
 
 PLANTED_GO = "\nfunc planted(n int)  { n = n }\n"  # unformatted, a self-assignment, and unused

@@ -9,14 +9,14 @@ from installed import run
 from runtimes import programs_of
 
 FILES = ["locks_test.py", "tls_test.py", "faults_test.py", "outages_test.py",
-         "java_paused_caller_test.py"]
+         "java_module_test.py", "java_paused_caller_test.py"]
 # The shared directory has builds by the system's compilers.
 NOT_INHERITED = {"GOROOT", "HOLDFAST_LONG", "HOLDFAST_SHARED_DIR", "JAVA_HOME"}
 
 
 def test_the_clients_work_on_the_newest_runtimes(tmp_path, monkeypatch, measured):
     # Only these go on the PATH, because the environment also has its own openssl, for example.
-    for program in "go", "node", "npm", "java", "javac":
+    for program in "go", "node", "npm", "java", "javac", "jlink":
         (tmp_path / program).symlink_to((programs_of("newest-runtimes") / program).resolve(True))
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     for variable in NOT_INHERITED:
