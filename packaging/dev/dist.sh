@@ -1,7 +1,7 @@
 # Part of ./dev: makes what a release offers for download, for systems other than this one too.
 # shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
 
-other_pythons=(3.12 3.13 3.14)
+other_pythons=(3.12 3.13 3.14 3.15)
 staged="$root/build/staged"    # the artefacts' folders, and in `done` the artefacts
 
 # portable SCRIPT ARGUMENT...

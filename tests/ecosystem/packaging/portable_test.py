@@ -29,7 +29,7 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("micromamba"), reason="needs micromamba"),
     pytest.mark.needs("namespaces", "other users")]
 
-PYTHONS = ["3.11", "3.12", "3.13", "3.14"]
+PYTHONS = ["3.11", "3.12", "3.13", "3.14", "3.15"]
 ON_HOST, ON_CLIENT = (block for block in blocks_of("docs/production.md", "sh")
                       if "setup.sh" in block)
 (UPGRADE,) = (block for block in blocks_of("docs/upgrade.md", "sh") if "setup.sh" in block)
@@ -185,7 +185,8 @@ def test_the_sources_jar_has_the_source_of_each_class(dist):
     classes = files_in(dist / f"holdfast-{version()}.jar")
     sources = files_in(dist / f"holdfast-{version()}-sources.jar")
     needed = {re.sub(r"[$.].*", ".java", name) for name in classes if name.endswith(".class")}
-    assert needed and needed <= set(sources)
+    # With the module's descriptor, the sources jar wouldn't work on a program's -sourcepath.
+    assert needed - set(sources) == {"module-info.java"} != needed
 
 
 def test_the_source_tarball_builds_the_same_files_without_git(dist, tmp_path):
