@@ -24,6 +24,12 @@ def test_the_changelog_has_each_version_with_its_commit():
     assert [f"{commit[:7]} {level}" for _, commit, level in rows[:-1]] == released
 
 
+def test_the_changelog_dates_its_releases_newest_first():
+    sections = text_of("CHANGELOG.md").split("\n## ")[1:]
+    dates = [re.search(r"[Rr]eleased on (\d{4}-\d\d-\d\d)", each)[1] for each in sections]
+    assert len(dates) > 1 and dates == sorted(dates, reverse=True)
+
+
 def test_the_installed_manual_links_only_to_installed_files(tmp_path):
     shutil.copytree(ROOT / "docs", tmp_path / "manual")
     subprocess.run([sys.executable, "-B", ROOT / "packaging/portable/manual_links.py", tmp_path],
