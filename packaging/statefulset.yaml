@@ -68,7 +68,7 @@ spec:
       containers:
         - name: holdfastd
           image: localhost/holdfast:0.8.0
-          workingDir: /var/lib/holdfast
+          workingDir: /var/lib/holdfast    # must be the mountPath of the volume
           # Pods count from 0, nodes from 1. Kubernetes turns $$ into $.
           args:
             - sh
