@@ -237,6 +237,8 @@ void Router::follow_report(const StatusResponse& report, const Load& load, Insta
   const Connection* named = endpoints_[named_].current();
   if (named == nullptr || named->seen.cell.id != cell_.id || !named->is_waiting()) return;
   if (named->asked || named_ == doubted_) return;  // the connection may be dead
+  // The search detects a dead connection sooner, which a lease that is about to expire depends on.
+  if (needs_.leases_end < now + kDeadConnection) return;
   take_hint(report.leader, report.leader_address, now, fx);
   if (leader() != 0) monitor_.on_status(load, now);
 }

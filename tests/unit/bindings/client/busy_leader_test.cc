@@ -85,6 +85,20 @@ TEST_CASE_FIXTURE(BusyLeader, "busy leader: a report doesn't hide a dead connect
   CHECK(std::ranges::count(log, doubt, &Effects::LogRecord::text) == 1);
 }
 
+TEST_CASE_FIXTURE(BusyLeader, "busy leader: a short lease keeps the search going") {
+  with([&](Effects& fx) { core.open(2, {3000, {}, true}, now, fx); });
+  respond(find<locks::OpenLease>().request,
+          locks::Answer(locks::LeaseOpened{{501}, 3000, "secret"}));
+  REQUIRE(completed(2));
+  lose_leader();
+  nodes['b'].is_stopped = false;
+  jammed = open.at("b:1");
+  elect(2);
+  run(0);
+  CHECK(core.router().leader() == 0);
+  CHECK(run_until([this] { return open.at("b:1") != jammed; }) < 1500);
+}
+
 TEST_CASE_FIXTURE(BusyLeader, "busy leader: a node that isn't active yet causes no busy loop") {
   run(3000);
   lose_leader();
