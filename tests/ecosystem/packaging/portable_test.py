@@ -266,12 +266,12 @@ def check_wheel(root, python, wheel, extension):
 
 @pytest.mark.parametrize("python", PYTHONS)
 def test_each_wheel_works_on_the_floor(floor, dist, python):
-    prefix = conda_environment(f"python-{python}", f"python={python}", "kiwisolver")
+    prefix = conda_environment(f"numpy-{python}", f"python={python}", "numpy")
     inside = floor.path / prefix.relative_to("/")
     inside.parent.mkdir(parents=True, exist_ok=True)
     run("cp", "-a", prefix, inside)
     run("chmod", "a+x", floor.path / prefix.parts[1])  # it may be /root
-    loaded = check_wheel(floor, prefix / "bin/python", wheel_for(dist, python), "kiwisolver")
+    loaded = check_wheel(floor, prefix / "bin/python", wheel_for(dist, python), "numpy")
     # An extension that is imported later may need conda's libstdc++, which is newer.
     assert f"{prefix}/lib/libstdc++" in loaded
 
