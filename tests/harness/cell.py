@@ -280,10 +280,12 @@ class Cell:
     def change(self, *args, endpoints=None):
         """A change of members or of the leader that must succeed; returns what lockctl printed.
         It is refused while the leader hasn't heard of a node that is slow, so it is asked again.
+        The leader also hears of a learner's progress later than the learner's own status shows it.
         """
         def succeeds():
             done = self.lockctl(*args, timeout=60, endpoints=endpoints)
-            is_early = "does not answer" in done.stderr or "take over in time" in done.stderr
+            is_early = any(words in done.stderr for words in (
+                "does not answer", "take over in time", "can be promoted once"))
             assert done.returncode == 0 or is_early, f"{args}: {done.stderr}"
             return done.returncode == 0 and done
         return wait_for(succeeds, f"{args} succeeds", 30).stdout
