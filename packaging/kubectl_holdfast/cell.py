@@ -64,6 +64,11 @@ class Node:
     def responds(self) -> bool:
         return self.role != "unreachable"
 
+    @property
+    def is_external(self) -> bool:
+        """Its address isn't a pod's name in any namespace, so it may run anywhere."""
+        return not POD_ADDRESS.fullmatch(self.address)
+
 
 @dataclass(frozen=True)
 class View:

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 from typing import Protocol
 
-from .cluster import DATA_DIR, FIRST_PODS, pod_name
+from .cluster import DATA_DIR, FIRST_PODS
 from .console import Failure, NotYet, say
 from .deployment import Deployment
 from .volume import Contents, Unusable, Volume, digest_of
@@ -111,10 +111,10 @@ class Survivor:
         views = {view.pod: view for view in self._deployment.cell.views()}
         for view in views.values():
             # Pods that were copied from another namespace see the original cell's leader.
-            if view.leader and view.leader.pod is not None:
-                raise Failure(f"the cell has a leader, {pod_name(view.leader.pod)}, so it needs no "
-                              "recovery. For a pod that lost its volume, use `kubectl holdfast "
-                              "replace`")
+            if view.leader and (view.leader.pod is not None or view.leader.is_external):
+                raise Failure(f"the cell has a leader, node {view.leader.id} at "
+                              f"{view.leader.address}, so it needs no recovery. For a pod that "
+                              "lost its volume, use `kubectl holdfast replace`")
         for index, pod in self._deployment.cluster.pods().items():
             if pod.is_ready and index not in views:
                 raise Failure(f"{pod.name} is ready, so the cell may have a leader, but lockctl "

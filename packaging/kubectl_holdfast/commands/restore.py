@@ -56,9 +56,10 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
     if progress.phase == STOPPING:
         check_template(deployment, progress)
         source.check_before_stopping(restore.pod_count)
+        views = list(deployment.cell.views())
+        refuse_external_members(views)
         # Pods that were copied from another namespace see the original cell's leader.
-        view = next((view for view in deployment.cell.views()
-                     if view.leader and view.leader.pod is not None), None)
+        view = next((view for view in views if view.leader and view.leader.pod is not None), None)
         steps.premise = view.cell if view else ""
         steps.notes += check_old_cell(deployment, progress, view)
     else:
@@ -125,6 +126,16 @@ def check_template(deployment: Deployment, progress: Progress) -> None:
     if progress.applies_manifest and (others := deployment.cluster.renamed_pods()):
         raise Failure(f"the pod {others[0]} has the cell's label, but isn't in the StatefulSet "
                       f"{NAME}, so it would keep running beside the new cell. {advice}")
+
+
+def refuse_external_members(views: list[View]) -> None:
+    """Stopping the pods wouldn't stop a member that runs elsewhere."""
+    for node in (node for view in views if view.cell for node in view.members):
+        if node.is_external:
+            raise Failure(f"node {node.id} has the address {node.address}, which is not a pod's "
+                          "name, so it might keep running beside the new cell. Stop every member "
+                          f"outside the pods, run `kubectl scale statefulset/{NAME} --replicas=0`, "
+                          "and repeat this command once the pods are gone")
 
 
 def check_old_cell(deployment: Deployment, progress: Progress, view: View | None) -> list[str]:

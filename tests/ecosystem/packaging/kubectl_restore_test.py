@@ -202,3 +202,26 @@ def test_a_cell_with_other_names_is_neither_replaced_nor_duplicated(operator):
         for pod in cluster.pods.values():
             pod.name = "prod-" + pod.name
     operator.refuses(RESTORE + " --dry-run", "the pod prod-holdfast-0")
+
+
+def test_members_that_may_run_outside_the_pods_must_be_stopped_first(operator):
+    operator.deploy()
+    operator.lockctl("key put stage saved")
+    operator.plugin("backup cell.hf")
+    cluster = operator.cluster
+    for pod in range(3):
+        operator.lockctl(f"member update {pod + 1}={cluster.network.address(pod)}:7420")
+    operator.refuses("recover --longest-ttl 1s", "has a leader")
+    operator.refuses(RESTORE, "--replicas=0")
+
+    cluster.kill_machine(1)
+    cluster.kill_machine(2)
+    operator.wait_until(lambda: not cluster.is_ready(cluster.pods[0]), "holdfast-0 stays ready")
+    for command in RESTORE, "recover --longest-ttl 1s":
+        operator.refuses(command, "--replicas=0")
+
+    cluster.dead_machines.clear()
+    cluster.stateful_set["spec"]["replicas"] = 0
+    operator.wait_until(lambda: not cluster.pods, "the pods stay")
+    operator.plugin("recover --longest-ttl 1s --yes")
+    check_restored(operator, "saved")
