@@ -26,10 +26,15 @@ SERVICES = {"python": "scheduler.py", "asyncio": "aio_scheduler.py", "go": "sche
             "node": "scheduler.mjs", "java": "Scheduler.java", "cpp": "scheduler.cc"}
 # A README shows only part of a program. These files supply the rest.
 TEMPLATES = {"go": "readme_leader.go", "node": "readme_leader.mjs", "java": "ReadmeLeader.java"}
+CPP_PAUSE = "std::this_thread::sleep_for(100ms);"
 
 
 def program_of(language, page):
     """Returns a file name and its source."""
+    if page == "adapted":  # work that learns of a loss only from an error
+        file, source = program_of(language, "guide")
+        assert CPP_PAUSE in source
+        return file, source.replace(CPP_PAUSE, "for (;;) grant->set_value(host);")
     if page == "guide":
         source = pages.blocks_of("docs/election.md", KINDS[language])[language == "asyncio"]
         if language == "cpp":
@@ -167,6 +172,28 @@ def test_the_cpp_service_retries_if_it_starts_during_an_outage(candidate, stack,
     cell.start()
     assert wait_lines(log, 1)[0].startswith("working in term")
     terminate(service, "cpp")
+
+
+@pytest.mark.parametrize("loss", ["forced", "closed", "expired"])
+def test_the_cpp_service_campaigns_again_if_its_work_fails_after_a_loss(candidate, stack, log, loss):
+    cell = stack.enter_context(Cell(nodes=1))
+    api = apis(cell)[0]
+
+    def holders():
+        return api.get("lock", name=NAME).ok()["holders"]
+
+    service = candidate(cell, "cpp", "adapted")
+    wait_lines(log, 1)
+    (holder,) = holders()
+    if loss == "forced":
+        cell.change("release-force", NAME, "--token", holder["token"], "--reason", "a test")
+    elif loss == "closed":
+        cell.change("lease", "close", holder["lease"], "--reason", "a test")
+    else:
+        service.send_signal(signal.SIGSTOP)
+        wait_for(lambda: not holders(), "the lease expires", timeout=60, interval=0.5)
+        service.send_signal(signal.SIGCONT)
+    assert int(wait_lines(log, 2)[1].split()[-1]) > int(holder["token"])
 
 
 def test_a_readmes_leader_stops_its_work_then_resigns_then_exits(candidate, cell, language, api,
