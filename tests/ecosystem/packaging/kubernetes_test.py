@@ -267,21 +267,45 @@ def test_a_lost_majority_bootstraps_no_second_cell_and_is_recovered(guide):
     assert guide.claim_ids() == claims
 
 
+def snapshot(cluster, index, target, volume):
+    """Copies a running pod's volume. Returns the claim that restores it in that namespace."""
+    name = f"data-holdfast-{index}"
+    spec = cluster.get("pvc", name)["spec"]
+    original = cluster.get("pv", spec["volumeName"])["spec"]["local"]["path"]
+    copy = cluster.add_volume(volume, claim={"namespace": target, "name": name})
+    daemon = daemon_of(cluster, f"holdfast-{index}")
+    cluster.run("sh", "-c", f"kill -STOP {daemon}; cp -aT {original} {copy}; "
+                f"status=$?; kill -CONT {daemon}; exit $status")
+    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim",
+            "metadata": {"namespace": target, "name": name}, "spec": spec | {"volumeName": volume}}
+
+
+def next_token(guide):
+    return int(guide.shell("ctl run job -- sh -c 'echo $HOLDFAST_TOKEN'"))
+
+
+def test_recovering_the_same_volume_snapshots_twice_issues_no_token_again(guide):
+    guide.deploy()
+    cluster, restores = guide.cluster, [[], []]
+    for index in range(3):
+        guide.shell(f"ctl key put stage before-{index}; ctl key put padding {index}")
+        for number, claims in enumerate(restores):
+            claims.append(snapshot(cluster, index, "locks", f"snapshot-{number}-{index}"))
+    for claims in restores:
+        guide.shell("ctl key put stage later")
+        last = next_token(guide)
+        guide.shell("kubectl delete statefulset holdfast --cascade=foreground\n"
+                    "kubectl delete pvc data-holdfast-{0,1,2}")
+        cluster.create(*claims)
+        assert restore(guide, 1) == "before-2"
+        assert next_token(guide) > last
+
+
 def copy_namespace(guide, target):
     """Like a restore of volume snapshots and objects under another namespace's name."""
     cluster = guide.cluster
     cluster.kubectl("create", "namespace", target)
-    for index in range(3):
-        name = f"data-holdfast-{index}"
-        spec = cluster.get("pvc", name)["spec"]
-        original = cluster.get("pv", spec["volumeName"])["spec"]["local"]["path"]
-        copy = cluster.add_volume(f"copy-{index}", claim={"namespace": target, "name": name})
-        daemon = daemon_of(cluster, f"holdfast-{index}")
-        cluster.run("sh", "-c", f"kill -STOP {daemon}; cp -aT {original} {copy}; "
-                    f"status=$?; kill -CONT {daemon}; exit $status")
-        cluster.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim",
-                        "metadata": {"namespace": target, "name": name},
-                        "spec": spec | {"volumeName": f"copy-{index}"}})
+    cluster.create(*(snapshot(cluster, index, target, f"copy-{index}") for index in range(3)))
     for each in cluster.get("configmaps,secrets")["items"]:
         if each["metadata"]["name"].startswith("holdfast"):
             cluster.create(each | {"metadata": {"namespace": target,
