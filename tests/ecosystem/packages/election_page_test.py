@@ -175,7 +175,7 @@ def test_the_cpp_service_retries_if_it_starts_during_an_outage(candidate, stack,
 
 
 @pytest.mark.parametrize("loss", ["forced", "closed", "expired"])
-def test_the_cpp_service_campaigns_again_if_its_work_fails_after_a_loss(candidate, stack, log, loss):
+def test_the_cpp_service_campaigns_again_after_a_loss_fails_its_work(candidate, stack, log, loss):
     cell = stack.enter_context(Cell(nodes=1))
     api = apis(cell)[0]
 

@@ -288,7 +288,9 @@ def test_recovering_the_same_volume_snapshots_twice_issues_no_token_again(guide)
     guide.deploy()
     cluster, restores = guide.cluster, [[], []]
     for index in range(3):
-        guide.shell(f"ctl key put stage before-{index}; ctl key put padding {index}")
+        guide.shell(f"ctl key put stage before-{index}")
+        cluster.wait_until("sh", "-c", f"kubectl exec holdfast-{index} -- "
+                           f"lockctl key get --stale stage | grep before-{index}")
         for number, claims in enumerate(restores):
             claims.append(snapshot(cluster, index, "locks", f"snapshot-{number}-{index}"))
     for claims in restores:
