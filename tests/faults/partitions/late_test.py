@@ -38,11 +38,14 @@ def test_a_holder_keeps_its_lock_when_answers_begin_to_take_four_seconds(proxy):
 
 
 def test_a_dead_connection_costs_no_lock_and_no_release(proxy):
-    with holdfast.connect(proxy.address) as client:
+    """The second reconnect can take half a fresh lease plus a ping, which is over 5 s."""
+    with holdfast.connect(proxy.address, timeout=0.8 * TTL) as client:
         grant = client.lock("job", ttl=TTL).acquire()
         proxy.forget_connections()
         hold_for(grant, TTL)
         assert grant.held
+        earlier = grant.deadline
+        wait_for(lambda: grant.deadline > earlier + 1, "the next renewal")
         proxy.forget_connections()
         grant.release()
         assert not client.describe("job").holders
