@@ -112,8 +112,12 @@ def test_a_wrong_setting_stops_the_unit(host, status, setting):
 
 
 def rewrite_a_key(host, times):
-    host.run(f"""for i in $(seq {times}); do printf %060000d $i | lockctl key put state -; done
-                 lockctl sql 'select 1'""")  # state.db has it all
+    """Each query waits for state.db: unwritten values count many times over against the disk."""
+    host.run(f"""for i in $(seq {times}); do
+                   printf %060000d $i | lockctl key put state -
+                   test $((i % 50)) != 0 || lockctl sql 'select 1'
+                 done
+                 lockctl sql 'select 1'""")
 
 
 def leave_free(host, megabytes):
