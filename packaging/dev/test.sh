@@ -97,6 +97,7 @@ prepare() {
         install_packages engines
         unpack containerd docker.io
       fi ;;
+    ecosystem/packaging/service_test.py) install_packages units ;;
     */kubernetes_test.py)
       install_packages shipped
       prepare_kubernetes ;;
