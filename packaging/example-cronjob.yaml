@@ -18,7 +18,7 @@ spec:
           containers:
             - name: report
               # Use an image that contains both lockctl and your program.
-              image: localhost/holdfast:0.8.0
+              image: localhost/holdfast:0.9.0
               # Not `args`: the image's ENTRYPOINT would then run instead, without the lock.
               command: [lockctl, run, reports/daily, --, echo, reporting]
               # Without a CPU request, a busy machine can starve the renewals.

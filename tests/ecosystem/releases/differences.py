@@ -14,12 +14,6 @@ class Edit(NamedTuple):
 
 
 DIFFERENCES: dict[str, list[Edit]] = {
-    "The Python package may have private modules that the release's source doesn't have.": [
-        Edit("system/python/install_test.py", "files(package) == files(source) >",
-             "files(package) >= files(source) >")],
-    "The new Cell.lead() has no `stop` in asyncio, where the program cancels the task instead.": [
-        Edit("system/python/aio_test.py", 'getmembers(cls) if not name.startswith("_")}',
-             'getmembers(cls) if not name.startswith("_") and name != "lead"}')],
     "openapi.json names this version. The old copy still checks responses.": [
         Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
              '"/v1/openapi.json").ok()["paths"].keys() == OPENAPI["paths"].keys()')],
