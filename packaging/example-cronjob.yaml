@@ -20,7 +20,8 @@ spec:
               # Use an image that contains both lockctl and your program.
               image: localhost/holdfast:0.9.0
               # Not `args`: the image's ENTRYPOINT would then run instead, without the lock.
-              command: [lockctl, run, reports/daily, --, echo, reporting]
+              # The long TTL keeps a brief outage of the cell from killing the job.
+              command: [lockctl, run, --ttl, 10m, reports/daily, --, echo, reporting]
               # Without a CPU request, a busy machine can starve the renewals.
               resources:
                 requests: {cpu: 100m}
