@@ -432,7 +432,7 @@ def test_a_cell_with_short_names_takes_the_manifest_also_with_lost_volumes(guide
         guide.lose_volumes(2)
         guide.wait_for_log(2, "is already a member")
         guide.follow(REPLACE, replacing=("holdfast-1", "holdfast-2"))
-        guide.shell(block("Members with short names", page=ROOT / "docs/known-limitations.md"))
+        guide.shell(block("Members with short names", page=ROOT / "docs/internals/edge-cases.md"))
         guide.check_agreement([1, 4, 5])
         check_http(guide, short[1], short[2])
         time.sleep(TTL_S)
