@@ -11,13 +11,26 @@ export class Refusal extends Error {
   }
 }
 
+/** Whether a request got no response, or timed out. */
+export const isSilence = (error) => error instanceof TypeError || error instanceof DOMException;
+
+function parsed(json) {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return null;
+  }
+}
+
 export async function get(route, query = {}) {
   const response = await fetch(`v1/${route}?${Object.entries(query)
     .map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join("&")}`,
   { signal: AbortSignal.timeout(PATIENCE_MS) });
-  const body = await response.json();
-  if (!response.ok) throw new Refusal(body.error);
-  return body;
+  const body = parsed(await response.text());
+  if (response.ok && body !== null) return body;
+  if (body?.error?.code && body.error.message) throw new Refusal(body.error);
+  const status = `${response.status} ${response.statusText}`.trim();
+  throw new Error(`A proxy or another server responded with HTTP ${status}. Open a node directly.`);
 }
 
 /** The newest events of the cell or of one lock. The history can only be read forwards. */

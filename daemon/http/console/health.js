@@ -70,7 +70,8 @@ export function health(view) {
 }
 
 function nodeRow(node, findings) {
-  // An unreachable node with no finding isn't shown as faulty: only the responding node misses it.
+  // An unreachable node has no finding if the fault may lie with the node that reported the status.
+  // It is then shown in gray, as neither healthy nor faulty.
   const grade = node.role === "unreachable" && findings.length === 0 ? "quiet" : gradeOf(findings);
   const known = [[element("span", { class: grade, "aria-hidden": true }, "● "), `${node.id}`],
     text(node.address), node.role === "leader" ? element("b", {}, "leader") : node.role];

@@ -6,7 +6,8 @@ import { eventTable } from "./overview.js";
 import { picture } from "./picture.js";
 import { remedyFor } from "./remedy.js";
 import { timeline } from "./timeline.js";
-import { duration, isElection, lockctl, who } from "./words.js";
+import { HolderTtls } from "./ttls.js";
+import { duration, electionValue, isElection, lockctl, who } from "./words.js";
 
 const ROWS = 100;
 const SECTION_PADDING = 38; // left and right together, in pixels
@@ -20,19 +21,23 @@ function claimed(lock, { mode, permits }) {
   return lock.capacity > 0 ? `${permits} of ${lock.capacity} permits` : mode;
 }
 
-function holders(lock) {
+function holders(lock, ttls) {
   const mode = (holder) => (
     holder.permitNumbers ? `permit ${holder.permitNumbers.join(", ")}` : claimed(lock, holder));
+  const ttl = (holder) => (ttls.of(holder) === null ? "-" : duration(ttls.of(holder)));
+  const value = isElection(lock) ? electionValue(lock) : "";
   const rows = lock.holders.slice(0, ROWS).map((holder) => [
     holder.kept ? "kept for its minimum hold" : text(who(holder)), text(holder.owner.program),
-    text(holder.owner.reason), duration(holder.ageMs), mode(holder), holder.token]);
+    text(holder.owner.reason), duration(holder.ageMs), ttl(holder), mode(holder), holder.token]);
   const [role, age] = isElection(lock) ? ["Leader", "Leading for"] : ["Holder", "Held for"];
   return section(element("span", { class: "name" }, text(lock.name)), lockctl("show", lock.name),
     lock.capacity > 0 && quiet(`A semaphore with a capacity of ${lock.capacity}.`),
     isElection(lock) && quiet("An election. Standbys wait until the leader resigns or fails."),
-    rows.length > 0 ? table([role, "Program", "Reason", age, "Mode", "Token"], rows)
+    rows.length > 0 ? table([role, "Program", "Reason", age, "TTL", "Mode", "Token"], rows)
       : quiet(isElection(lock) ? "The election has no leader." : "The lock has no holder."),
     shownOf(lock.holders, lock.holderCount),
+    value !== "" && element("p", { "data-key": "value" }, "The leader's value: ",
+      element("code", {}, text(value))),
     lock.delayRemaining > 0
       && quiet(`It can't be granted for another ${duration(lock.delayRemaining)} (lock-delay).`),
     lock.drain !== "" && quiet("It can't be granted while it is drained: ", text(lock.drain)));
@@ -50,13 +55,15 @@ function queue(lock) {
 export function lockPage(name) {
   const events = new RecentEvents({ name }, 40);
   const remedy = remedyFor(name);
+  const ttls = new HolderTtls();
   return async (read, status) => {
     const lock = await read("lock", { name });
     const why = await read("why", { name });
+    await ttls.poll(read, lock.holders.slice(0, ROWS));
     await events.look(read, status.revision);
     const clock = status.nodes.find((node) => node.id === (status.leader || status.answeredBy));
     const now = (clock && Number(clock.clock.wall)) || Date.now();
-    return () => [holders(lock),
+    return () => [holders(lock, ttls),
       why.blockers.length > 0 && section("Who waits for whom", lockctl("why", name),
         picture(lock, why, document.querySelector("main").clientWidth - SECTION_PADDING)),
       section("Timeline", lockctl("history", name), timeline(lock, events.items, now)),

@@ -1,29 +1,29 @@
 // Selects the page from the URL, and refreshes it every two seconds, one request at a time.
 
-import { Refusal, get } from "./api.js";
+import { Refusal, get, isSilence } from "./api.js";
+import { Catalog } from "./catalog.js";
+import { watchChoices } from "./choices.js";
 import { element, quiet, update } from "./dom.js";
 import { health, nodes } from "./health.js";
 import { lockPage } from "./lock.js";
-import { watchChoices } from "./lock_list.js";
-import { overviewPage, searchPage } from "./overview.js";
+import { listPage, overviewPage } from "./overview.js";
 
 const POLL_MS = 2000;
 
-function choosePage(query) {
+const query = new URLSearchParams(location.search);
+const catalog = new Catalog(query.get("prefix") ?? "", draw);
+
+function choosePage() {
   if (query.has("lock")) {
     document.title = `${query.get("lock")} · Holdfast`;
     return lockPage(query.get("lock"));
   }
-  if (!query.has("prefix")) return overviewPage();
-  document.querySelector("input[name=prefix]").value = query.get("prefix");
-  return searchPage(query.get("prefix"));
+  return query.has("prefix") ? listPage(catalog) : overviewPage(catalog);
 }
 
-const page = choosePage(new URLSearchParams(location.search));
+const page = choosePage();
 // staleMs is the age of data that was read without a leader, or null if the data is current.
 let view = { status: null, staleMs: null, sections: () => [] };
-
-const isSilence = (error) => error instanceof TypeError || error instanceof DOMException;
 
 async function look() {
   const status = await get("status");
@@ -31,9 +31,9 @@ async function look() {
   // may respond. Its status has no findings.
   if (!status.findings) throw new Error("The responding node runs an older version. Reload.");
   const next = { status, identity: await get("whoami"), staleMs: null };
-  const read = async (route, query = {}) => {
-    if (status.leader) return get(route, query);
-    const answer = await get(route, { ...query, stale: true });
+  const read = async (route, parameters = {}) => {
+    if (status.leader) return get(route, parameters);
+    const answer = await get(route, { ...parameters, stale: true });
     next.staleMs = Math.max(next.staleMs, answer.ageMs || 0);
     return answer;
   };
@@ -72,5 +72,11 @@ async function poll() {
   setTimeout(poll, POLL_MS);
 }
 
-watchChoices(draw);
+watchChoices(() => {
+  catalog.onChoice();
+  draw();
+});
+document.querySelector("main").addEventListener("click", ({ target }) => {
+  if (target.dataset.refresh) catalog.refresh();
+});
 poll();

@@ -1,6 +1,8 @@
 daemon_frame_sources += custom_target('console_files', output: 'console_files.cc',
   input: [
     'api.js',
+    'catalog.js',
+    'choices.js',
     'console.css',
     'dom.js',
     'health.js',
@@ -13,6 +15,7 @@ daemon_frame_sources += custom_target('console_files', output: 'console_files.cc
     'picture.js',
     'remedy.js',
     'timeline.js',
+    'ttls.js',
     'words.js',
   ],
   command: [find_program('embed.py'), '@OUTPUT@', '@INPUT@'])

@@ -1,15 +1,16 @@
-// The overview page and the search results page.
+// The overview page and the list of all locks.
 
 import { RecentEvents } from "./api.js";
+import { incomplete } from "./catalog.js";
+import { allLocksAddress, searchText } from "./choices.js";
 import { element, lockLink, section, table, text } from "./dom.js";
 import { nodes } from "./health.js";
-import { allLocksAddress, electionTable, hasLeader, sortableTable, waitTable }
-  from "./lock_list.js";
+import { electionTable, hasLeader, longestWaits, sortableTable, waitTable } from "./lock_list.js";
 import { duration, lockctl, time, who } from "./words.js";
 
 // How many locks a page loads at each refresh, however many the cell has, and how many it shows.
 const OVERVIEW = { loaded: 100, shown: 20 };
-const SEARCH = { loaded: 500, shown: 100 };
+const LIST = { loaded: 500, shown: 100 };
 const NAMES_A_LOCK = new Set(
   ["grant", "release", "expire", "force", "queue", "cancel", "convert", "delay", "deadlock"]);
 
@@ -46,13 +47,18 @@ export function eventTable(events) {
     (event) => [time(event.at), event.type, name(event), text(who(event)), text(details(event))]));
 }
 
-const incomplete = (...words) => element("p", { "data-key": "incomplete" },
-  element("b", {}, "This list is incomplete."), " ", words);
+/** The polled list of waits is only a sample if it is long, so a search then uses the catalog. */
+function waitsToShow(polled, catalog) {
+  if (!polled.more || searchText() === "" || !catalog.isInUse()) return polled;
+  const locks = catalog.locks();
+  const waits = longestWaits(locks.items, OVERVIEW.loaded);
+  return { ...waits, more: waits.more || locks.more };
+}
 
 function waitSections({ items, more }) {
   const elections = items.filter(hasLeader);
-  const note = () => more && incomplete(`Only the ${items.length} locks and elections with the `
-    + "longest waits are loaded. Search by prefix to see others.");
+  const note = () => more && incomplete(`At most ${OVERVIEW.loaded} locks and elections are shown, `
+    + "the longest waits first. Search by name to see others.");
   return [
     section("Locks with waiters", "lockctl waits",
       waitTable(items.filter((lock) => !hasLeader(lock)), more), note()),
@@ -60,13 +66,11 @@ function waitSections({ items, more }) {
       electionTable(elections, more), note())];
 }
 
-const firstByName = ({ items, more }, advice) => more && incomplete(
-  `Only the first ${items.length} locks by name are loaded, filtered and sorted. `, advice);
-
-function heldSection(locks) {
-  const held = locks.items.filter((lock) => lock.holderCount > 0);
-  return section("Held locks", "lockctl ls", sortableTable(held, locks.more, OVERVIEW.shown),
-    firstByName(locks, `The list of all locks loads up to ${SEARCH.loaded}.`),
+function heldSection(catalog) {
+  const { items, more } = catalog.locks();
+  const held = items.filter((lock) => lock.holderCount > 0);
+  return section("Held locks", "lockctl ls", catalog.notes(),
+    sortableTable(held, more, OVERVIEW.shown),
     element("p", { "data-key": "all" }, element("a", { href: allLocksAddress() }, "All locks")));
 }
 
@@ -74,26 +78,30 @@ function heldSection(locks) {
  * Like every page, returns a function that fetches the page's data. That in turn returns a function
  * that builds the sections, which is called again when the user filters or sorts.
  */
-export function overviewPage() {
+export function overviewPage(catalog) {
   const events = new RecentEvents({}, 12);
   return async (read, status) => {
     const waits = await read("waits", { limit: OVERVIEW.loaded });
-    const locks = await read("locks", { limit: OVERVIEW.loaded });
+    await catalog.poll(read, status, OVERVIEW.loaded);
     const policies = await read("policies");
     await events.look(read, status.revision);
-    return () => [nodes(status), waitSections(waits), heldSection(locks), policyTables(policies),
+    return () => [nodes(status), waitSections(waitsToShow(waits, catalog)), heldSection(catalog),
+      policyTables(policies),
       section("Recent events", "lockctl history", eventTable(events.items))];
   };
 }
 
-export function searchPage(prefix) {
-  return async (read) => {
-    const locks = await read("locks", { prefix, limit: SEARCH.loaded });
-    return () => section(prefix ? ["Locks that begin with ", text(prefix)] : "All locks",
-      lockctl("ls", prefix), sortableTable(locks.items, locks.more, SEARCH.shown),
-      firstByName(locks, `Search by ${prefix ? "a longer " : ""}prefix to see others.`),
-      prefix !== "" && element("p", { "data-key": "all" },
-        element("a", { href: allLocksAddress(prefix) },
-          "Look for “", text(prefix), "” in any part of a name or holder")));
+export function listPage(catalog) {
+  const { prefix } = catalog;
+  return async (read, status) => {
+    await catalog.poll(read, status, LIST.loaded);
+    return () => {
+      const { items, more } = catalog.locks();
+      return section(prefix ? ["Locks that begin with ", text(prefix)] : "All locks",
+        lockctl("ls", prefix), catalog.notes(), sortableTable(items, more, LIST.shown),
+        prefix !== "" && element("p", { "data-key": "all" },
+          element("a", { href: allLocksAddress(prefix) },
+            "Look for “", text(prefix), "” in any part of a name or holder")));
+    };
   };
 }

@@ -33,6 +33,12 @@ export function who({ owner, lease }) {
 
 export const isElection = (lock) => lock.kind === "election";
 
+/** The value that an election's leader has published, cut after `most` characters. */
+export function electionValue({ value, valueBase64 }, most = Infinity) {
+  const letters = [...(valueBase64 ? `base64: ${valueBase64}` : value ?? "")];
+  return letters.length > most ? `${letters.slice(0, most).join("")}…` : letters.join("");
+}
+
 function quoted(word) {
   return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
 }

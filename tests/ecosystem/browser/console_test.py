@@ -2,10 +2,12 @@
 
 import contextlib
 import http.client
+import http.server
 import json
 import math
 import re
 import subprocess
+import threading
 import urllib.parse
 
 import pytest
@@ -226,6 +228,10 @@ def test_it_says_when_standbys_fill_the_list_of_waits(browser, single):
     browser.wait_text("Elections with standbys")
     (text,) = browser.texts('[data-key="Locks with waiters"]')
     assert "none among those loaded" in text and "This list is incomplete." in text
+    session_on(single, "holder").hold("stuck")
+    session_on(single, "waiter").queue("stuck")
+    browser.driver.find_element(*FILTER).send_keys("stuck")
+    wait_names(browser, ["stuck"], "Locks with waiters")
 
 
 @pytest.mark.parametrize("name", [MARKUP, SHELL_WORDS])
@@ -321,6 +327,71 @@ def check_cost_of_refreshes(browser, routes, most_bytes):
     assert len(everything) - len(asked) <= 6 + refreshes
 
 
+def search(browser, words):
+    field = browser.driver.find_element(*FILTER)
+    field.clear()
+    field.send_keys(words)
+
+
+def wait_names(browser, wanted, title="Held locks"):
+    wait_for(lambda: names(browser, title) == wanted, lambda: browser.texts("main"), 60, 0.2)
+
+
+def pages_loaded(browser):
+    """The number of requests with which the page has loaded or searched all locks."""
+    return sum(route.startswith("locks?") and route.endswith("limit=1000")
+               for route, _ in browser.requests())
+
+
+def hold_many(cell, host, locks):
+    session = session_on(cell, host)
+    for at in range(0, len(locks), 64):
+        session.acquire(*locks[at:at + 64]).ok()
+
+
+def test_a_search_or_a_sort_loads_all_locks_once(browser, single):
+    session_on(single, "old-host").hold("zz/oldest")
+    hold_many(single, "crowd", [f"accounts/{i}" for i in range(2000)])
+    hold_many(single, "web-7", [f"accounts/{i}/x" for i in range(0, 2000, 8)])
+    session_on(single, "reporter").hold("reports/nightly")
+    browser.open(single.nodes[1].address)
+    browser.wait_text("The cell has 2252 locks.", "Only the first 100 locks")
+    assert len(browser.texts("input")) == 1 and pages_loaded(browser) == 0
+
+    search(browser, "reports/nightly\n")
+    wait_names(browser, ["reports/nightly"])
+    assert "incomplete" not in browser.wait_text("Loaded 2252 locks")
+    search(browser, "WEB-7")
+    browser.wait_text("These are the first 20 of 250.")
+    search(browser, "/")
+    browser.driver.find_element("css selector", "[data-toggle]").click()
+    browser.wait_text("These are the first 1020 of 2252.")
+    sort_by(browser, "Held for")
+    assert names(browser)[0] == "zz/oldest"
+
+    session_on(single, "late").hold("reports/weekly")
+    search(browser, "reports/")
+    browser.wait_refresh()
+    assert names(browser) == ["reports/nightly"] and pages_loaded(browser) == 3
+    browser.driver.find_element("xpath", "//button[.='Refresh']").click()
+    wait_names(browser, ["reports/nightly", "reports/weekly"])
+    assert pages_loaded(browser) == 6
+    browser.check_readable()
+
+    session_on(single, "later").hold("reports/yearly")
+    browser.ask("((now) => { Date.now = () => now() + 3600e3; })(Date.now)")
+    search(browser, "yearly")  # an hour later
+    wait_names(browser, ["reports/yearly"])
+
+    browser.open(single.nodes[1].address, prefix="accounts/", sort="-name")
+    browser.wait_text("Loaded 2250 locks")
+    assert names(browser, "Locks that begin with accounts/")[0] == "accounts/1999"
+    browser.open(single.nodes[1].address, lock="zz/oldest")
+    search(browser, "nightly\n")
+    wait_names(browser, ["reports/nightly"], "All locks")
+    assert browser.errors() == []
+
+
 def test_of_100_000_locks_it_fetches_a_bounded_number_and_finds_an_old_hold(browser, cell):
     cell.wait_leader()
     assert cell.lockctl("run", "long-ago", "--", "true").returncode == 0
@@ -330,22 +401,108 @@ def test_of_100_000_locks_it_fetches_a_bounded_number_and_finds_an_old_hold(brow
                 ({}, "Held locks", 100, 20, ["status", "whoami", "waits", "locks", "policies"]),
                 ({"prefix": ""}, "All locks", 500, 100, ["status", "whoami", "locks"])):
             browser.open(cell.nodes[1].address, **query)
-            browser.wait_text(f"These are the first {shown}.",
+            browser.wait_text(f"These are the first {shown} of {loaded}.",
                               f"This list is incomplete. Only the first {loaded} locks")
             assert len(names(browser, title)) == shown
             assert max(size for _, size in browser.requests()) < 300_000
             browser.driver.find_element("css selector", "[data-toggle]").click()
             assert len(names(browser, title)) == loaded
-            sort_by(browser, "Held for")
-            browser.driver.find_element(*FILTER).send_keys("wanted")
-            browser.wait_text("No name or holder among those loaded contains “wanted”.")
             browser.wait_refresh()
             check_cost_of_refreshes(browser, routes, most_bytes=600 * loaded)
-        browser.driver.find_element("css selector", "input[name=prefix]").send_keys("w\n")
-        wait_for(lambda: names(browser, "Locks that begin with w") == ["wanted"], "the search", 60)
+        browser.open(cell.nodes[1].address, prefix="", filter="wanted")
+        browser.wait_text("This list is incomplete. Only the first 50000 locks by name are loaded, "
+                          "and those that begin with “wanted”.")
+        assert names(browser, "All locks") == ["wanted"] and pages_loaded(browser) == 50 + 1
+        search(browser, "anted")
+        browser.wait_text("No name or holder among those loaded contains “anted”.")
         browser.open(cell.nodes[1].address, lock="long-ago")
         browser.wait_text("The lock has no holder.", "released")
         assert browser.errors() == []
+
+
+@contextlib.contextmanager
+def proxy_to(node, intercept):
+    """Forwards each request, unless intercept(path) returns a status and a body."""
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def forward(self):
+            with contextlib.closing(http.client.HTTPConnection(node.address, timeout=30)) as link:
+                link.request("GET", self.path)
+                response = link.getresponse()
+                return response.status, response.read(), response.getheader("Content-Type")
+
+        def do_GET(self):
+            own = intercept(self.path)
+            status, body, kind = (*own, "text/html") if own else self.forward()
+            self.send_response(status)
+            self.send_header("Content-Type", kind)
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, *_):
+            pass
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize("status, body", [
+    (503, b"<html>No server is available.</html>"), (502, b""), (200, b"<html>Sign in</html>"),
+    (504, b'{"message": "timed out"}')])
+def test_it_shows_the_status_of_a_proxys_own_response(browser, well, status, body):
+    outage = threading.Event()
+    with proxy_to(well.nodes[1], lambda _: outage.is_set() and (status, body)) as address:
+        browser.open(address)
+        browser.wait_text("The cell is well.")
+        outage.set()
+        browser.wait_text(f"responded with HTTP {status}", "Open a node directly.")
+        outage.clear()
+        browser.wait_text("The cell is well.")
+
+
+def test_it_shows_the_progress_of_loading_and_a_failure(browser, single):
+    hold_many(single, "crowd", [f"accounts/{i}" for i in range(1100)])
+    is_failing, may_respond = threading.Event(), threading.Event()
+
+    def fail_second_page(path):
+        if "after=accounts" in path and is_failing.is_set():
+            may_respond.wait(60)
+            return 502, b""
+        return None
+
+    is_failing.set()
+    with proxy_to(single.nodes[1], fail_second_page) as address:
+        browser.open(address, filter="accounts/999")
+        browser.wait_text("Loading the locks: 1000 of 1100", "among those loaded")
+        may_respond.set()
+        browser.wait_text("This list is incomplete. Loading failed:", "HTTP 502")
+        is_failing.clear()
+        browser.driver.find_element("xpath", "//button[.='Refresh']").click()
+        wait_names(browser, ["accounts/999"])
+
+
+def test_it_shows_an_elections_value_and_each_holders_ttl(browser, single):
+    api = Api(single.nodes[1].address)
+    election = {"name": "scheduler", "kind": "election"}
+    api.open(ttlMs=90_000).hold(election, value=MARKUP)
+    session_on(single, "second").queue(election)
+    for minutes in range(11, 18):
+        api.open(ttlMs=minutes * 60_000).hold({"name": "readers", "mode": "shared"})
+    browser.open(single.nodes[1].address)
+    browser.wait_text("Elections with standbys")
+    assert rows(browser, "Elections with standbys")[0][-1] == MARKUP
+    browser.open(single.nodes[1].address, lock="scheduler")
+    browser.wait_text(f"The leader's value: {MARKUP}")
+    assert browser.texts("td[data-label=TTL]") == ["1m30s"] and browser.texts("main img") == []
+
+    browser.open(single.nodes[1].address, lock="readers")
+    browser.wait_text("17m")
+    assert browser.texts("td[data-label=TTL]") == [f"{minutes}m" for minutes in range(11, 18)]
+    browser.wait_refresh()
+    assert sum(route.startswith("leases?") for route, _ in browser.requests()) == 7
 
 
 def test_it_names_a_node_that_is_gone_and_works_without_a_leader(browser, cell):

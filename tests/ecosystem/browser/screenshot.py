@@ -34,11 +34,11 @@ def main(file: str, view: str = "overview") -> None:
         leader, *standbys = (
             api.open(owner={"user": "jobs", "host": f"app-{i}", "reason": "scheduler"})
             for i in (1, 2, 3))
-        leader.hold(election)
+        leader.hold(election, value="app-1:8080")
         for standby in standbys:
             standby.queue(election)
         browser.show_as(390 if view == "phone" else 1000,
-                        {"phone": 1700, "lock": 1035}.get(view, 992),
+                        {"phone": 1700, "lock": 1035}.get(view, 1020),
                         "dark" if view == "dark" else "light")
         browser.open(cell.nodes[1].address, **({"lock": LEDGER} if view == "lock" else {}))
         browser.wait_text("Recent events")
