@@ -106,10 +106,15 @@ class Origin:
 
 
 def _suspendable_frames() -> list[FrameType]:
-    """The program's frames that can be suspended while their agent continues, innermost first."""
+    """Returns the frames of the program's generators on the caller's stack, innermost first.
+
+    A generator can pause at a `yield` while its agent (the thread, job, greenlet or task that runs
+    it) goes on to other code, so it can own a grant separately from that agent.
+    """
     task = this_task()
     root = None if task is None else getattr(task.get_coro(), "cr_frame", None)
-    # Coroutines count only outside a task, because an `await` suspends the whole task.
+    # A coroutine that no task runs can pause in the same way, so it counts as a generator. In a
+    # task it can't, because an `await` pauses the whole task.
     kinds = _GENERATOR | (inspect.CO_COROUTINE if task is None else 0)
     found = []
     frame: FrameType | None = sys._getframe(1)
