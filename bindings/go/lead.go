@@ -3,10 +3,16 @@ package holdfast
 import (
 	"context"
 	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
 	"time"
 )
 
-const pauseBetweenCampaigns = time.Second
+const (
+	pauseBetweenCampaigns = time.Second
+	leadHasEnded          = "Lead has ended, and won't campaign again"
+)
 
 // Lead campaigns as [Client.Campaign] does, calls work while the caller leads, and resigns once
 // work has returned. After a loss or an outage it campaigns again, so work can run more than once.
@@ -20,24 +26,75 @@ const pauseBetweenCampaigns = time.Second
 // logged, and counts as a loss. The error of the cancelled context is not a failure. After a panic,
 // Lead resigns and the panic continues. It also returns [ErrClosed], and any other error of
 // Campaign except [ErrUnavailable].
+//
+// Lead logs a warning if it ends for any reason other than a shutdown or a closed client, and if
+// work hasn't returned one TTL after a loss.
 func (c *Client) Lead(ctx context.Context, name, value string,
-	work func(context.Context, *Grant) error, opts ...Option) error {
+	work func(context.Context, *Grant) error, opts ...Option) (err error) {
+	hasReturned := false
+	defer func() {
+		if hasReturned {
+			return
+		}
+		// recover returns nil for runtime.Goexit, which continues, and for panic(nil) before Go 1.21.
+		err = errors.New("the work called runtime.Goexit or panic(nil)")
+		cause, panicked := err.Error(), recover()
+		if panicked != nil {
+			cause = fmt.Sprint("panic: ", panicked)
+		}
+		c.reportEnd(name, printable(cause)+indented(string(debug.Stack())))
+		if panicked != nil {
+			panic(panicked)
+		}
+	}()
+	failure, err := c.serveTerms(ctx, name, value, work, opts)
+	hasReturned = true
+	switch {
+	case failure != nil:
+		c.reportEnd(name, printable(fmt.Sprint("the work failed: ", failure)))
+		return failure
+	case err != nil && !errors.Is(err, ErrClosed):
+		c.reportEnd(name, printable(strings.TrimPrefix(err.Error(), "holdfast: ")))
+	case err == nil && ctx.Err() == nil:
+		c.reportEnd(name, "the work returned")
+	}
+	return err
+}
+
+// reportEnd waits briefly for the logger, because the program may exit as soon as Lead returns.
+func (c *Client) reportEnd(name, cause string) {
+	c.cell.log.electionLine(name, leadHasEnded+": "+cause)
+	c.cell.log.waitUntilWritten()
+}
+
+// indented puts each line of a stack trace on a new, indented line.
+func indented(trace string) string {
+	var out strings.Builder
+	for _, line := range strings.Split(strings.TrimSpace(trace), "\n") {
+		out.WriteString("\n  " + printable(strings.ReplaceAll(line, "\t", "  ")))
+	}
+	return out.String()
+}
+
+// serveTerms returns the failure of the work or the error of a campaign that ends Lead, if any.
+func (c *Client) serveTerms(ctx context.Context, name, value string,
+	work func(context.Context, *Grant) error, opts []Option) (failure, err error) {
 	if work == nil {
-		return &Error{"invalidArgument", "Lead needs a function to run"}
+		return nil, &Error{"invalidArgument", "Lead needs a function to run"}
 	}
 	for ctx.Err() == nil {
 		g, err := c.Campaign(ctx, name, value, opts...)
 		switch {
 		case err == nil:
 			if isFinished, failure := c.serveTerm(ctx, name, g, work); isFinished {
-				return failure
+				return failure, nil
 			}
 		case ctx.Err() != nil:
-			return nil
+			return nil, nil
 		case errors.Is(err, ErrUnavailable):
 			c.cell.log.election(name, "the campaign failed, and will be retried", err)
 		default:
-			return err
+			return nil, err
 		}
 		select {
 		case <-time.After(pauseBetweenCampaigns):
@@ -45,7 +102,7 @@ func (c *Client) Lead(ctx context.Context, name, value string,
 		case <-c.ctx.Done(): // the next campaign reports the closure
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // serveTerm runs the work, and resigns. isFinished is false if the term counts as lost.
@@ -53,7 +110,7 @@ func (c *Client) serveTerm(ctx context.Context, name string, g *Grant,
 	work func(context.Context, *Grant) error) (isFinished bool, failure error) {
 	defer g.Release() // for a panic or runtime.Goexit
 	if ctx.Err() == nil && g.Held() {
-		failure = runLeaderWork(ctx, g, work)
+		failure = c.runLeaderWork(ctx, name, g, work)
 	}
 	// Held can't classify a failure: after a forced release, a fenced write fails before the client
 	// notices the loss.
@@ -72,7 +129,11 @@ func (c *Client) serveTerm(ctx context.Context, name string, g *Grant,
 }
 
 // runLeaderWork returns the work's error, unless that only reports the cancellation.
-func runLeaderWork(ctx context.Context, g *Grant, work func(context.Context, *Grant) error) error {
+func (c *Client) runLeaderWork(ctx context.Context, name string, g *Grant,
+	work func(context.Context, *Grant) error) error {
+	returned := make(chan struct{})
+	defer close(returned)
+	go c.warnIfOverdue(name, g, returned)
 	term, cancel := context.WithCancel(g.ctx)
 	defer cancel()
 	go func() {
@@ -87,4 +148,22 @@ func runLeaderWork(ctx context.Context, g *Grant, work func(context.Context, *Gr
 		return nil
 	}
 	return err
+}
+
+// warnIfOverdue warns once if the work hasn't returned one TTL after the grant was last held.
+func (c *Client) warnIfOverdue(name string, g *Grant, returned <-chan struct{}) {
+	select {
+	case <-g.ctx.Done():
+	case <-returned:
+		return
+	}
+	ttl := g.session.lease.ttl
+	overdue := time.NewTimer(ttl)
+	defer overdue.Stop()
+	select {
+	case <-overdue.C:
+		c.cell.log.electionLine(name, fmt.Sprintf("the leadership ended %g s ago, but the work has "+
+			"not returned, and may overlap with the next leader's", ttl.Seconds()))
+	case <-returned:
+	}
 }

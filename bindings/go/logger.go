@@ -83,10 +83,14 @@ func (l *logger) unanswered(election, causes string) {
 
 func (l *logger) election(name, what string, cause error) {
 	// The application's Error method must not run under the mutex, which renewals need.
-	line := withCause(fmt.Sprintf("election %q: %s", name, what), cause)
+	l.electionLine(name, printable(withCause(what, cause)))
+}
+
+// electionLine takes text that is already escaped.
+func (l *logger) electionLine(name, text string) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	l.enqueue(line)
+	l.enqueue(fmt.Sprintf("election %q: %s", name, text))
 }
 
 func (l *logger) lost(h hold, cause error) {
@@ -111,6 +115,11 @@ func (l *logger) endWindow() {
 
 func (l *logger) flush() {
 	l.endWindow()
+	l.waitUntilWritten()
+}
+
+// waitUntilWritten gives up after flushWithin, because Logf may block.
+func (l *logger) waitUntilWritten() {
 	l.mutex.Lock()
 	written := l.written
 	l.mutex.Unlock()

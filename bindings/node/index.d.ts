@@ -193,6 +193,9 @@ export function connect(config?: Config | Endpoints): Client;
  * the confirmation, the error is logged and counts as a loss. Throwing an AbortError or the reason
  * of the aborted signal is not a failure. `lead` also rejects with `closed`, and with any other
  * error of `campaign` except `unavailable`.
+ *
+ * It logs a warning if it ends for any reason other than a shutdown or a closed client, and if
+ * `work` hasn't settled one TTL after a loss.
  */
 export function lead(
   client: Client, name: string, value: string, options: Omit<CampaignOptions, "timeoutMs">,

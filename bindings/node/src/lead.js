@@ -6,15 +6,18 @@ const { onAbort, sleep } = require("./abort.js");
 const { Client } = require("./client.js");
 const { hasCode, invalid } = require("./errors.js");
 const { Log } = require("./log.js");
+const { printable } = require("./message.js");
 const { readCampaignOptions } = require("./options.js");
 
 const PAUSE_MS = 1000;
 const KEEP_ALIVE_MS = 3600000;
+const HAS_ENDED = "lead() has ended, and won't campaign again";
 
 /**
  * @typedef {import("../index").Grant} Grant
  * @typedef {(grant: Grant, signal: AbortSignal) => unknown} Work
- * @typedef {(what: string, error: unknown) => unknown} Warn
+ * @typedef {{error: unknown}} Failure Wraps the work's error, because any value can be thrown.
+ * @typedef {(text: string, failure?: Failure) => void} Warn
  */
 
 /**
@@ -27,19 +30,64 @@ const KEEP_ALIVE_MS = 3600000;
  */
 async function lead(client, name, value, options = {}, work) {
   if (typeof options === "function" && !work) return lead(client, name, value, {}, options);
+  // A program may pass its own implementation of the interface, such as a wrapper.
+  const log = client instanceof Client ? client._cell.log : new Log(console);
+  /** @type {Warn} */
+  const warn = (text, failure) => {
+    const election = typeof name === "string" ? JSON.stringify(name) : inspect(name);
+    log.warn(printable(`election ${election}: ${text}`) + (failure ? describe(failure) : ""));
+  };
+  const failure = await serveTerms(client, name, value, options, work, warn).catch((error) => {
+    if (!hasCode(error, "closed")) warn(`${HAS_ENDED}: ${messageOf(error)}`);
+    throw error;
+  });
+  if (failure) {
+    warn(`${HAS_ENDED}: the work failed`, failure);
+    throw failure.error;
+  }
+  if (!isAborted(Object(options).signal)) warn(`${HAS_ENDED}: the work returned`);
+  return undefined;
+}
+
+/** @param {any} error */
+function messageOf(error) {
+  const { message } = Object(error);
+  return message && typeof message === "string" ? message : inspect(error);
+}
+
+/**
+ * Returns the error's message, and then the stacks of it and its causes, on indented lines. Unlike
+ * inspect(), it omits the other properties, which may hold a request's credentials.
+ * @param {Failure} failure
+ */
+function describe({ error }) {
+  try {
+    const stacks = causesOf(error).map((each) => Object(each).stack).filter(Boolean);
+    const lines = stacks.length > 0 ? stacks.join("\ncaused by: ").split("\n") : [];
+    return [`: ${messageOf(error)}`, ...lines].map(printable).join("\n  ");
+  } catch {
+    return ""; // a getter of the error has thrown, which must not replace that error
+  }
+}
+
+/**
+ * Resolves to the failure of the work that ends lead(), if any.
+ * @param {import("../index").Client} client
+ * @param {string} name
+ * @param {string} value
+ * @param {import("../index").CampaignOptions | Work} options
+ * @param {Work | undefined} work
+ * @param {Warn} warn
+ */
+async function serveTerms(client, name, value, options, work, warn) {
   if (typeof options !== "object" || options instanceof AbortSignal || typeof work !== "function") {
     throw invalid("wrong arguments: write lead(client, name, value, { signal }, work)");
   }
-  const { signal: stop, timeoutMs } = readCampaignOptions(name, value, options);
+  const { signal: stop, timeoutMs, terms } = readCampaignOptions(name, value, options);
   if (timeoutMs !== Infinity) {
     throw invalid("lead() doesn't accept the option timeoutMs: abort its signal to stop it");
   }
-  // A program may pass its own implementation of the interface, such as a wrapper.
-  const [log, closing] =
-    client instanceof Client ? [client._cell.log, client._closing] : [new Log(console), undefined];
-  /** @type {Warn} */
-  const warn = (what, error) => log.warn(
-    `election ${JSON.stringify(name)}: ${what}: ${Object(error).message || inspect(error)}`);
+  const closing = client instanceof Client ? client._closing : undefined;
 
   // Renewals don't keep the process alive, and neither does work that only waits for its signal.
   const keepAlive = setInterval(() => {}, KEEP_ALIVE_MS);
@@ -48,49 +96,70 @@ async function lead(client, name, value, options = {}, work) {
       const grant = await client.campaign(name, value, options).catch((error) => {
         if (isAborted(stop)) return;
         if (!hasCode(error, "unavailable")) throw error;
-        warn("the campaign failed, and will be retried", error);
+        warn(`the campaign failed, and will be retried: ${messageOf(error)}`);
       });
-      if (grant && await serveTerm(grant, stop, work, warn)) break;
+      if (grant) {
+        const stopWatching = warnIfOverdue(grant, terms.ttlMs, warn);
+        const failure = await runWork(grant, stop, work).finally(stopWatching);
+        if (await resign(grant, failure, warn)) return failure;
+      }
       await sleep(PAUSE_MS, [stop, closing]); // the next campaign reports a closure
     }
+    return null;
   } finally {
     clearInterval(keepAlive);
   }
-  return undefined;
 }
 
 /** @param {AbortSignal | undefined} signal */
 const isAborted = (signal) => Boolean(signal && signal.aborted);
 
 /**
- * Runs the work, and resigns. Resolves to false if the term counts as lost.
+ * Warns one TTL after the grant was last held, unless the returned function is called first.
  * @param {Grant} grant
- * @param {AbortSignal | undefined} stop
- * @param {Work} work
+ * @param {number} ttlMs
  * @param {Warn} warn
  */
-async function serveTerm(grant, stop, work, warn) {
-  const failure = grant.held && !isAborted(stop) ? await runWork(grant, stop, work) : null;
-  // `held` can't classify a failure: after a forced release, a fenced write fails before the client
-  // notices the loss.
+function warnIfOverdue(grant, ttlMs, warn) {
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let timer;
+  const removeListener = onAbort(grant.signal, () => {
+    timer = setTimeout(() => warn(`the leadership ended ${ttlMs / 1000} s ago, but the work has ` +
+      "not returned, and may overlap with the next leader's"), ttlMs);
+  });
+  return () => {
+    removeListener();
+    clearTimeout(timer);
+  };
+}
+
+/**
+ * Resolves to false if the term counts as lost. `held` can't classify a failure: after a forced
+ * release, a fenced write fails before the client notices the loss.
+ * @param {Grant} grant
+ * @param {Failure | null} failure
+ * @param {Warn} warn
+ */
+async function resign(grant, failure, warn) {
   try {
     await grant.release();
   } catch (error) {
-    if (failure) warn("the work failed in a term that counts as lost", failure.error);
+    if (failure) warn("the work failed in a term that counts as lost", failure);
     if (failure || hasCode(error, "leaseLost")) return false;
-    warn("the resignation is unconfirmed", error);
+    warn(`the resignation is unconfirmed: ${messageOf(error)}`);
   }
-  if (failure) throw failure.error;
   return true;
 }
 
 /**
- * Resolves to null unless the work fails. The error is wrapped, because any value can be thrown.
+ * Resolves to null unless the work fails.
  * @param {Grant} grant
  * @param {AbortSignal | undefined} stop
  * @param {Work} work
+ * @returns {Promise<Failure | null>}
  */
 async function runWork(grant, stop, work) {
+  if (!grant.held || isAborted(stop)) return null;
   const term = new AbortController();
   // The grant's signal lasts only for this term, and also aborts at the resignation.
   onAbort(grant.signal, () => term.abort(grant.signal.reason));
@@ -110,12 +179,18 @@ async function runWork(grant, stop, work) {
  * @param {AbortSignal} signal
  */
 function isCancellation(error, signal) {
-  const seen = new Set();
-  for (let each = error; !seen.has(each); each = Object(each).cause) {
-    if (each === signal.reason || Object(each).name === "AbortError") return true;
-    seen.add(each);
-  }
-  return false;
+  return causesOf(error).some(
+    (each) => each === signal.reason || Object(each).name === "AbortError");
+}
+
+/**
+ * Returns the error and its chain of causes, which may be circular.
+ * @param {unknown} error
+ */
+function causesOf(error) {
+  const chain = new Set();
+  for (let each = error; !chain.has(each); each = Object(each).cause) chain.add(each);
+  return [...chain];
 }
 
 module.exports = { lead };

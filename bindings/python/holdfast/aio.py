@@ -16,6 +16,7 @@ every method.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
 from typing import TYPE_CHECKING, Any
 
@@ -86,13 +87,18 @@ class Cell(Facade[holdfast.Cell]):
         return _Opening(opening())
 
     async def lead(self, name: str, value: bytes, work: Callable[[Grant], Awaitable[object]], *,
-                   ttl: Duration = 10.0) -> None:
-        """Like holdfast.Cell.lead(), but awaits `work(grant)` in the calling task.
+                   stop: asyncio.Event | None = None, ttl: Duration = 10.0) -> None:
+        """Like holdfast.Cell.lead(), but awaits `work(grant)`, in a new task for each term.
 
-        A loss cancels only the work. To shut down, cancel the task: lead() waits for the work,
-        resigns, and raises CancelledError.
+        A loss cancels the work once, and so does setting `stop` to shut down. A library can swallow
+        that cancellation, so the work must loop on `grant.should_stop`. After a shutdown, lead()
+        waits for the work, resigns and returns. Cancelling the calling task is a shutdown too,
+        after which lead() raises CancelledError.
+
+        Always pass `stop`. Without it, the work runs in the calling task, where should_stop doesn't
+        report a shutdown, and a library that leaves Task.cancelling() raised ends lead().
         """
-        await lead(self._inner._candidate(name, value, ttl), work)
+        await lead(self._inner._candidate(name, value, ttl, stop), work, stop)
 
     def watch(self, prefix: str = "", from_revision: int | None = None) -> Watch:
         """Watches the locks and keys whose names begin with `prefix`. Use it in `async for`."""

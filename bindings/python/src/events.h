@@ -5,6 +5,7 @@
 
 #include <holdfast/holdfast.h>
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <mutex>
@@ -46,6 +47,16 @@ class Events : public ProcessBound {
   std::deque<Event> events_;
   bool closed_ = false;
   PendingPtr reader_;  // waits for the next event
+};
+
+// How often a session has been suspended. Unlike an event, this needs no Python thread.
+class Suspensions {
+ public:
+  void add() { ++count_; }
+  uint64_t count() const { return count_; }
+
+ private:
+  std::atomic<uint64_t> count_{0};
 };
 
 }  // namespace holdfast::python

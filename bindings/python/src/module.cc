@@ -174,8 +174,21 @@ void detach_session(Session& session) {
   session.detach();
 }
 
+// Replaces the callback from open_session() with one that also counts the suspensions.
+std::shared_ptr<Suspensions> count_suspensions(Session& session,
+                                               const std::shared_ptr<Events>& events,
+                                               uint64_t key) {
+  auto suspensions = std::make_shared<Suspensions>();
+  session.on_suspended([suspensions, events, key] {
+    suspensions->add();
+    events->suspended(key);
+  });
+  return suspensions;
+}
+
 void define_session(py::module_& module) {
   const Methods methods{
+      {"count_suspensions", entry<count_suspensions>},
       {"check", entry<check_wish>},
       {"acquire", entry<acquire>},
       {"acquire_all", entry<acquire_all>},
@@ -192,6 +205,7 @@ void define_session(py::module_& module) {
       {"over", entry<&Session::over>},
   };
   add_class<Session>(module, "Session", methods, getters);
+  add_class<Suspensions>(module, "Suspensions", {}, {{"count", entry<&Suspensions::count>}});
 }
 
 // -- grants ---------------------------------------------------------------------------------------

@@ -11,7 +11,7 @@ import pytest
 
 from cell import ROOT, Cell, own_address, wait_for
 from http_api import Api
-from leaders import FORMS, Candidate, Candidates, build
+from leaders import FORMS, PYTHON_FORMS, Candidate, Candidates, build
 from secured import Ca, SecuredCell, variables
 
 sys.path.insert(0, str(ROOT / "tests/ecosystem/releases"))
@@ -22,6 +22,7 @@ SHORT_TTL = 5
 LONG_TTL = 600
 PAUSE_S = 1
 RETRYING = "the campaign failed, and will be retried"
+OVERDUE = "but the work has not returned"
 NUMBERS = itertools.count()
 
 
@@ -112,6 +113,7 @@ def test_a_standby_that_shuts_down_leaves_the_queue_and_never_works(elections):
     leaders, standbys = elections.leaders(), elections.standbys()
     standbys.terminate()
     standbys.expect_shutdown()
+    standbys.expect_final_warning(None)
     elections.wait_waiters(0)
     elections.check_leading(leaders)
 
@@ -127,6 +129,7 @@ def test_cleanup_may_take_longer_than_the_ttl_and_standbys_keep_their_place(elec
     standbys.expect_nothing()
     leaders.send("return")
     leaders.expect_shutdown()
+    assert not [each.form for each in leaders if each.logged(OVERDUE)]
     standbys.expect("working")
 
 
@@ -138,8 +141,10 @@ def test_a_shutdown_resigns_and_reports_only_a_real_failure(elections, command):
     leaders.send(command)
     if command == "fail":
         leaders.expect("failed planted failure")
+        leaders.expect_final_warning("planted failure")
     else:
         leaders.expect_shutdown()
+        leaders.expect_final_warning(None)
     elections.check_vacant()
 
 
@@ -163,6 +168,9 @@ def test_a_loss_does_not_hide_a_shutdown(elections):
     leaders.send("return")
     leaders.expect_shutdown()
     elections.check_vacant()
+    ambiguous = leaders.of("asyncio-without-stop")
+    ambiguous.expect_final_warning("pass stop=asyncio.Event()")
+    Candidates(each for each in leaders if each not in ambiguous).expect_final_warning(None)
 
 
 def test_a_shutdown_after_a_lost_term_starts_no_work(elections):
@@ -186,14 +194,30 @@ def test_work_that_finishes_resigns_and_reports_its_outcome(elections, command, 
     elections.check_leading(leaders)
     leaders.send(command)
     leaders.expect(outcome)
+    leaders.expect_final_warning("planted failure" if command == "fail" else "the work returned")
     elections.check_vacant()
 
 
+def test_a_failure_is_logged_with_its_stack_and_cannot_forge_a_line(elections):
+    leaders = elections.leaders()
+    leaders.send("forge")
+    leaders.expect("failed")
+    leaders.expect_final_warning("the work failed")
+    for each in leaders:
+        assert each.logged(r"FORGED\r") and each.logged(r"\x1b[2J"), each.form
+        assert not each.logged("\x1b"), each.form
+        assert not [line for line in each.log if line.startswith("FORGED")], each.form
+    leaders.of(*PYTHON_FORMS).wait_logged("in fail_if_asked")
+    leaders.of("node").wait_logged("at work (")
+    leaders.of("java").wait_logged("at Leading.work(")
+
+
 def test_a_cancellation_that_lead_did_not_cause_is_reported(elections):
-    leaders = elections.leaders(forms=["asyncio", "go", "node", "java"])
+    leaders = elections.leaders(forms=["asyncio", "asyncio-without-stop", "go", "node", "java"])
     leaders.send("cancel")
-    leaders.of("asyncio").expect("cancelled")
+    leaders.of(*PYTHON_FORMS).expect("cancelled")
     leaders.of("go", "node", "java").expect("failed")
+    leaders.expect_final_warning("the work failed")
     elections.check_vacant()
 
 
@@ -204,6 +228,9 @@ def test_a_panic_always_resigns_and_propagates(elections, is_lost):
         elections.force_release(leaders)
     leaders.send("panic")
     leaders.expect("panicked")
+    leaders.of(*PYTHON_FORMS).expect_final_warning("SystemExit(3)")
+    leaders.of("go", "java").expect_final_warning("planted panic")
+    leaders.of("go").wait_logged("main.work(")
     elections.check_vacant()
 
 
@@ -222,6 +249,37 @@ def test_a_loss_tells_the_work_waits_for_it_and_campaigns_again(elections):
         leaders.send(command)
         leaders.expect("working")
     leaders.wait_logged("planted failure")
+
+
+def test_work_that_outlives_a_loss_by_a_ttl_is_reported_once(elections):
+    def counts():
+        return {len(each.logged(OVERDUE)) for each in leaders}
+
+    leaders = elections.leaders(SHORT_TTL)
+    elections.force_release(leaders)  # this work returns in time
+    leaders.expect("told")
+    leaders.send("return")
+    leaders.expect("working")
+    began = time.monotonic()
+    elections.force_release(leaders)
+    wait_for(lambda: counts() != {0}, "the first warning", 60)
+    assert time.monotonic() - began >= SHORT_TTL
+    leaders.wait_logged(f"the leadership ended {SHORT_TTL} s ago, {OVERDUE}")
+    time.sleep(SHORT_TTL + 1)
+    assert counts() == {1} and all(each.name in each.logged(OVERDUE)[0] for each in leaders)
+    leaders.expect("told")
+    leaders.send("return")
+    leaders.expect("working")
+
+
+def test_a_logger_that_hangs_does_not_keep_java_from_campaigning_after_overdue_work(elections):
+    elections.env["LOGGER_HANGS"] = "1"
+    leaders = elections.leaders(SHORT_TTL, forms=["java"])
+    elections.force_release(leaders)
+    leaders.expect("told")
+    time.sleep(SHORT_TTL + 1)
+    leaders.send("return")
+    leaders.expect("working")
 
 
 def test_a_loss_that_only_the_resignation_reveals_campaigns_again_after_a_pause(elections):
@@ -246,6 +304,7 @@ def test_closing_the_client_tells_the_work_waits_for_it_and_is_reported(election
     leaders.expect_nothing()
     leaders.send("cancel")
     leaders.expect("closed")
+    Candidates(leaders + standbys).expect_final_warning(None)
     assert not [each.form for each in leaders + standbys if each.logged(RETRYING)]
 
 
@@ -254,7 +313,20 @@ def test_closing_the_client_tells_the_work_waits_for_it_and_is_reported(election
 def test_a_name_that_is_held_as_a_lock_is_reported(elections):
     for form in FORMS:
         elections.api.open().hold(elections.prefix + form)
-    elections.start().expect("invalidArgument")
+    rejected = elections.start()
+    rejected.expect("invalidArgument")
+    rejected.expect_final_warning("lock")
+
+
+def test_an_invalid_name_is_logged_and_escaped(elections):
+    elections.prefix = "a\nFORGED\x1b\u202e" + "x" * 5000
+    rejected = elections.start()
+    rejected.expect("invalidArgument")
+    rejected.wait_logged("lead is over")
+    for each in rejected:
+        (warning,) = each.logged("won't campaign again")
+        assert r"FORGED\x1b\u202e" in warning.replace(r"\u001b", r"\x1b"), each.form
+        assert all(line.isprintable() and not line.startswith("FORGED") for line in each.log)
 
 
 def test_a_revoked_right_stops_the_work_and_is_reported_under_mtls(elections_in, stack, tmp_path):
@@ -307,7 +379,7 @@ def test_a_long_outage_is_logged_and_survived(elections_in, own_cell):
     leaders.send("cancel")
     for candidates in unconnected, leaders, standbys:
         candidates.wait_logged(RETRYING)
-        candidates.of("python", "gevent", "asyncio").wait_logged(RETRYING, 2)
+        candidates.of(*PYTHON_FORMS).wait_logged(RETRYING, 2)
         candidates.expect_nothing()
     unconnected.terminate()
     unconnected.expect_shutdown()
@@ -350,7 +422,7 @@ def test_only_python_follows_a_restored_cell(elections_in, own_cell, tmp_path):
     own_cell.start()
     leaders.expect("told")
     leaders.send("cancel")
-    leaders.of("python", "gevent", "asyncio").expect("working")
+    leaders.of(*PYTHON_FORMS).expect("working")
     bound = leaders.of("go", "node", "java")
     bound.wait_logged(RETRYING)
     bound.expect_nothing()

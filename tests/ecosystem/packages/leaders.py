@@ -5,9 +5,10 @@ lead() down. The program then keeps its client open, because closing would hide 
 resignation.
 
 It prints `ready`, then `working TOKEN` when the work starts, and `told` when the work is told to
-stop. The work continues until it reads a command: return, fail, panic, cancel (throw the language's
-cancellation error) or resign. The command `close` closes the client. The last event is the outcome
-of lead(): returned, cancelled, failed MESSAGE, panicked, or an error's code.
+stop. The work continues until it reads a command: return, fail, forge (fail with control
+characters in the message), panic, cancel (throw the language's cancellation error) or resign. The
+command `close` closes the client. The last event is the outcome of lead(): returned, cancelled,
+failed MESSAGE, panicked, or an error's code. Before it, the program logs `lead is over`.
 """
 
 import os
@@ -20,7 +21,9 @@ import installed
 from cell import binary, wait_for
 from driver import PATIENCE_S
 
-FORMS = ("python", "gevent", "asyncio", "go", "node", "java")
+PYTHON_FORMS = ("python", "gevent", "asyncio", "asyncio-without-stop")
+FORMS = (*PYTHON_FORMS, "go", "node", "java")
+CANCELLED_FORMS = ("asyncio-without-stop", "java")  # their lead() throws after a shutdown
 SOURCES = {"go": "leading.go", "node": "leading.mjs", "java": "Leading.java"}
 
 
@@ -94,10 +97,19 @@ class Candidates(list):
 
     def expect_shutdown(self):
         for each in self:
-            each.expect("cancelled" if each.form in ("asyncio", "java") else "returned")
+            each.expect("cancelled" if each.form in CANCELLED_FORMS else "returned")
 
     def expect_nothing(self):
         assert not {each.form: each.events.get() for each in self if each.events.qsize()}
+
+    def expect_final_warning(self, cause):
+        """lead() has ended with one warning that has this cause, or with none if it is None."""
+        self.wait_logged("lead is over")
+        for each in self:
+            over = each.log.index(each.logged("lead is over")[0])
+            warnings = [line for line in each.log[:over] if "won't campaign again" in line]
+            assert len(warnings) == (cause is not None), (each.form, warnings)
+            assert all(each.name in line and cause in line for line in warnings), warnings
 
     def wait_logged(self, words, count=1):
         def missing():

@@ -20,4 +20,6 @@ DIFFERENCES: dict[str, list[Edit]] = {
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("system/lockctl/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
              '[0-9a-f]{7,}\\)")')],
+    "asyncio's lead() has gained the optional argument `stop` of the blocking form.": [
+        Edit("system/python/aio_test.py", 'expected["lead"].remove("stop")', "pass")],
 }

@@ -40,10 +40,7 @@ def test_it_has_the_names_and_the_arguments_of_the_blocking_package(kind):
         return {name: list(inspect.signature(member).parameters) if callable(member) else None
                 for name, member in inspect.getmembers(cls) if not name.startswith("_")}
 
-    expected = public(getattr(holdfast, kind))
-    if kind == "Cell":
-        expected["lead"].remove("stop")  # a task is cancelled instead
-    assert public(getattr(aio, kind)) == expected
+    assert public(getattr(aio, kind)) == public(getattr(holdfast, kind))
 
 
 @in_loop

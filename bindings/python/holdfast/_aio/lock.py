@@ -70,6 +70,10 @@ class Grant(Facade[holdfast.Grant]):
         return self._inner.held
 
     @property
+    def should_stop(self) -> bool:
+        return self._inner.should_stop
+
+    @property
     def deadline(self) -> float:
         return self._inner.deadline
 

@@ -15,7 +15,7 @@ from holdfast import _holdfast
 from holdfast._locks.fence import checked_token
 from holdfast._locks.grant import Grant
 from holdfast._locks.holdings import CellHoldings, Holdings
-from holdfast._locks.lead import Candidate, Ending, lead
+from holdfast._locks.lead import Candidate, Ending, StopEvent, lead
 from holdfast._locks.lock import Lock
 from holdfast._locks.modes import Mode, check_count, lock_wish, semaphore_wish
 from holdfast._locks.session import Session
@@ -219,11 +219,14 @@ class Cell(Connection):
         The work's exception is raised if the cell confirms the resignation. Otherwise it is logged,
         and counts as a loss. SystemExit and KeyboardInterrupt always resign and propagate. Closing
         this Cell resigns immediately, and lead() raises Unavailable once the work has returned.
+
+        It logs a warning if it ends for any reason other than a shutdown or a closed Cell, and if
+        the work hasn't returned `ttl` after a loss.
         """
         lead(self._candidate(name, value, ttl, stop), work)
 
     def _candidate(self, name: str, value: bytes, ttl: Duration,
-                   stop: threading.Event | None = None) -> Candidate:
+                   stop: StopEvent | None) -> Candidate:
         open_session = functools.partial(steps_of(Cell.session), self)
         return Candidate(self, open_session, name, value, ttl, stop)
 

@@ -31,12 +31,16 @@ from holdfast._runtime.steps import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from concurrent.futures import Future
     from types import TracebackType
 
 
 class Grant(Claim):
     """One hold of a lock, until it is released or lost, or its session ends. Always truthy."""
+
+    _is_shutting_down: Callable[[], bool] | None = None  # set by lead()
+    _was_told_to_stop = False
 
     def __init__(self, attempt: Attempt[Grant], native: _holdfast.Grant, lock: str,
                  through: Claims[Grant] | None = None) -> None:
@@ -45,6 +49,7 @@ class Grant(Claim):
         self._released: _holdfast.Pending[None] = _holdfast.new_pending()
         self._conversion: Attempt[Grant] | None = None  # the most recent conversion
         self._losses: dict[None, Loss] = {}  # at most one
+        self._earlier_suspensions = self._holdings._count_suspensions()
         attempt.grants.append(self)
         origin = Origin(attempt.for_body, attempt.asked_in)
         self._add_turn(attempt.turn, origin, attempt.agent)
@@ -87,6 +92,17 @@ class Grant(Claim):
     def held(self) -> bool:
         """Whether the lock is guaranteed to be held now, according to the local deadline."""
         return self._native.held
+
+    @property
+    def should_stop(self) -> bool:
+        """True once the lock isn't held, or the Cell.lead() that passed this grant shuts down.
+
+        Unlike `not held`, it stays true if a suspended session resumes.
+        """
+        if (not self.held or self._holdings._count_suspensions() != self._earlier_suspensions
+                or (self._is_shutting_down is not None and self._is_shutting_down())):
+            self._was_told_to_stop = True
+        return self._was_told_to_stop
 
     @property
     def deadline(self) -> float:

@@ -47,6 +47,8 @@ class _Hold(NamedTuple):
 class Holdings(ProcessBound):
     """The base of Session. Locks and grants keep it alive, and it keeps its cell open."""
 
+    _suspensions: _holdfast.Suspensions | None = None  # only a session with ride_out has them
+
     def __init__(self, cell: Connection) -> None:
         super().__init__()
         self._cell = cell
@@ -58,6 +60,9 @@ class Holdings(ProcessBound):
     @property
     def _is_over(self) -> bool:
         return bool(self._ends)
+
+    def _count_suspensions(self) -> int:
+        return 0 if self._suspensions is None else self._suspensions.count
 
     def _keep(self, claim: Claim) -> None:
         find = weakref.ref(claim, _reminder(claim._native, claim._lock))

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-import logging
+import sys
 import threading
 import time
 from collections.abc import Callable
+from typing import Protocol
 
 from holdfast import _holdfast
+from holdfast._locks import lead_warnings
 from holdfast._locks.grant import Grant
 from holdfast._locks.session import Session
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.connection import Connection
-from holdfast._runtime.durations import Deadline, Duration, milliseconds, wait_ns
+from holdfast._runtime.durations import Deadline, Duration, in_seconds, milliseconds, wait_ns
 from holdfast._runtime.errors import Error, LeaseLost, NotHeld, Timeout, Unavailable, failures_about
 from holdfast._runtime.keys import as_bytes, as_text
 from holdfast._runtime.steps import Steps, T, Wait, run
@@ -25,28 +27,31 @@ _POLL_S = 0.05
 _PAUSE_S = 1.0
 _MUST_BLOCK = "holdfast.Cell.lead() can't run an async def: use holdfast.aio.Cell.lead()"
 
-_log = logging.getLogger("holdfast")
+
+class StopEvent(Protocol):
+    """A threading.Event or an asyncio.Event."""
+
+    def is_set(self) -> bool: ...
 
 
 class Ending:
     """Tells the work of Cell.lead() when to return. Any thread may use it."""
 
     _grant: Grant
-    _is_stopped: Callable[[], bool]
 
     def __init__(self) -> None:
         raise TypeError("holdfast.Ending has no public constructor: Cell.lead() passes one to its "
                         "work")
 
     @classmethod
-    def _of(cls, grant: Grant, is_stopped: Callable[[], bool]) -> Ending:
+    def _of(cls, grant: Grant) -> Ending:
         ending = object.__new__(cls)
-        ending._grant, ending._is_stopped = grant, is_stopped
+        ending._grant = grant
         return ending
 
     def is_set(self) -> bool:
-        """True if the `stop` event is set, or the grant isn't held."""
-        return self._is_stopped() or not self._grant.held
+        """The same as the grant's should_stop."""
+        return self._grant.should_stop
 
     def wait(self, timeout: Duration | None = None) -> bool:
         """Waits until is_set(), and returns True. Returns False if the timeout expires first."""
@@ -67,20 +72,32 @@ class Candidate:
     """The state of one call of lead(). Each campaign has a new session."""
 
     def __init__(self, cell: Connection, open_session: Callable[[Duration], Steps[Session]],
-                 name: str, value: bytes, ttl: Duration, stop: threading.Event | None) -> None:
+                 name: str, value: bytes, ttl: Duration, stop: StopEvent | None) -> None:
         self._cell = cell
         self._open_session = open_session
-        self._name = as_text("name", name)
-        self._value = as_bytes(value)
+        self._name = name
+        self._value = value
         self._ttl = ttl
         self._stop = stop
         self._was_stopped = False
         self._session: Session | None = None
-        # An outage must not hide an invalid argument.
-        cell._check_process()
-        with failures_about(name):
-            cell._native.check((self._name, "exclusive", "", 0, 1, self._value, 0),
-                               milliseconds("a ttl", ttl, "ttl"))
+        self.failure: BaseException | None = None  # of the work, once resign() has raised it
+
+    def check(self, work: object) -> None:
+        """Validates the arguments now, so that neither an outage nor a wait hides a mistake."""
+        self._name, self._value = as_text("name", self._name), as_bytes(self._value)
+        self._cell._check_process()
+        with failures_about(self._name):
+            self._cell._native.check((self._name, "exclusive", "", 0, 1, self._value, 0),
+                                     milliseconds("a ttl", self._ttl, "ttl"))
+        if not callable(work):
+            raise TypeError(f"argument 'work' must be a function, not {type(work).__name__}")
+
+    def shut_down(self) -> None:
+        self._was_stopped = True
+
+    def is_closed(self) -> bool:
+        return self._cell._is_closing
 
     def is_stopped(self) -> bool:
         """Stays true if the program clears the event, since the work may be stopping by then."""
@@ -93,12 +110,11 @@ class Candidate:
         try:
             return (yield from self._unless_stopped(self._campaign(agent)))
         except Error as error:
-            if self.is_stopped() or self._cell._is_closing:
+            if self.is_stopped() or self.is_closed():
                 return None  # pause() reports a closure
             if not isinstance(error, Unavailable | Timeout | LeaseLost):
                 raise
-            _log.warning("election %r: the campaign failed, and will be retried: %s", self._name,
-                         error)
+            self.warn(f"the campaign failed, and will be retried: {error}")
             return None
 
     def resign(self, grant: Grant, failure: BaseException | None) -> Steps[bool]:
@@ -113,16 +129,16 @@ class Candidate:
             yield from grant._confirm(stops=False)
         except Error as error:
             if failure is not None:
-                _log.warning("election %r: the work failed in a term that counts as lost: %r",
-                             self._name, failure, exc_info=failure)
+                self.warn("the work failed in a term that counts as lost", failure)
                 return False
             # If the work returned in time, a lease that expires afterwards is not a loss.
             has_expired = (grant._holdings._is_over
                            and time.clock_gettime(time.CLOCK_BOOTTIME) >= deadline)
             if not was_held or (isinstance(error, NotHeld) and not has_expired):
                 return False
-            _log.warning("election %r: the resignation is unconfirmed: %s", self._name, error)
+            self.warn(f"the resignation is unconfirmed: {error}")
         if failure is not None:
+            self.failure = failure
             raise failure
         return True
 
@@ -137,9 +153,29 @@ class Candidate:
         """Waits until the next campaign is due. Raises Unavailable if the Cell is closed."""
         deadline = Deadline(_PAUSE_S)
         while not self.is_stopped() and (left := deadline.left):
-            if self._cell._is_closing:
+            if self.is_closed():
                 raise Unavailable("the connection to the cell was closed", lock=self._name)
             yield from _sleep(min(left, _POLL_S))
+
+    def warn(self, text: str, failure: BaseException | None = None) -> None:
+        lead_warnings.warn(self._name, text, failure)
+
+    def warning_if_overdue(self, grant: Grant) -> contextlib.AbstractContextManager[None]:
+        return lead_warnings.warning_if_overdue(grant, in_seconds("ttl", self._ttl))
+
+    def report_end(self, error: BaseException | None) -> None:
+        """Warns unless a shutdown or a closed Cell has ended lead(). `error` is what it raises."""
+        ended = "lead() has ended, and won't campaign again"
+        if error is None:
+            if not self.is_stopped():
+                self.warn(f"{ended}: the work returned")
+        elif error is self.failure:
+            self.warn(f"{ended}: the work failed", error)
+        elif isinstance(error, Error):
+            if not self.is_closed():
+                self.warn(f"{ended}: {error}")
+        elif not _is_shutdown(error):
+            self.warn(ended, error)
 
     def _campaign(self, agent: Agent) -> Steps[Grant | None]:
         self._session = session = yield from self._open_session(self._ttl)
@@ -164,26 +200,40 @@ class Candidate:
                     yield Wait(wait.pending, wait_ns(_POLL_S))
 
 
+def _is_shutdown(error: BaseException) -> bool:
+    """Whether the program raises this exception to stop its thread, greenlet or coroutine."""
+    if isinstance(error, SystemExit):
+        # On any other thread, sys.exit() prints nothing, and the process keeps running.
+        return not error.code and threading.current_thread() is threading.main_thread()
+    killed = getattr(sys.modules.get("greenlet"), "GreenletExit", GeneratorExit)
+    return isinstance(error, (KeyboardInterrupt, GeneratorExit, killed))
+
+
 def lead(candidate: Candidate, work: Callable[[Grant, Ending], object]) -> None:
-    check_callable(work)
-    if any(map(inspect.iscoroutinefunction, (work, type(work).__call__))):
-        raise TypeError(_MUST_BLOCK)
+    try:
+        candidate.check(work)
+        if any(map(inspect.iscoroutinefunction, (work, type(work).__call__))):
+            raise TypeError(_MUST_BLOCK)
+        _serve_terms(candidate, work)
+    except BaseException as error:
+        candidate.report_end(error)
+        raise
+    candidate.report_end(None)
+
+
+def _serve_terms(candidate: Candidate, work: Callable[[Grant, Ending], object]) -> None:
     while not candidate.is_stopped():
         try:
             grant = run(candidate.campaign(this_agent()))
             if grant is not None:
-                failure = _call(work, grant, Ending._of(grant, candidate.is_stopped))
+                grant._is_shutting_down = candidate.is_stopped
+                with candidate.warning_if_overdue(grant):
+                    failure = _call(work, grant, Ending._of(grant))
                 if run(candidate.resign(grant, failure)):
                     return
         finally:
             run(candidate.close_session())
         run(candidate.pause())
-
-
-def check_callable(work: object) -> None:
-    """Otherwise a standby would fail only once it is elected."""
-    if not callable(work):
-        raise TypeError(f"argument 'work' must be a function, not {type(work).__name__}")
 
 
 def _call(work: Callable[[Grant, Ending], object], grant: Grant,

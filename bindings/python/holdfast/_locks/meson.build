@@ -9,6 +9,7 @@ folder_files = files(
   'handed.py',
   'holdings.py',
   'lead.py',
+  'lead_warnings.py',
   'lock.py',
   'modes.py',
   'only_one.py',

@@ -70,10 +70,13 @@ class Session(Holdings):
         callbacks = self._jeopardy_callback, self._lost_callback, *self._riding_callbacks.values()
         if any(callback is not None for callback in callbacks):
             events.start()
+        key = events.register(self)
         with failures_about():
             self._native = yield from answer(self._cell._native.open_session(
                 ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, renew,
-                ride_out_ms, events.queue, events.register(self), self._lost_callback is not None))
+                ride_out_ms, events.queue, key, self._lost_callback is not None))
+            if ride_out_ms:
+                self._suspensions = self._native.count_suspensions(events.queue, key)
         _cells[id(self)] = self._cell
 
     def __del__(self, cells: dict[int, Connection] = _cells) -> None:

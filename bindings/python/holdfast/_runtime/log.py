@@ -13,6 +13,7 @@ import signal
 import threading
 import time
 import weakref
+from collections.abc import Callable
 
 from holdfast import _holdfast
 from holdfast._runtime import fork_gate, green
@@ -82,6 +83,17 @@ def flush_at_exit() -> None:
         logger = logger.parent
 
 
+def start_unlisted_thread(run: Callable[[], None]) -> None:
+    """Starts a thread that `threading` doesn't list, unless `run` calls `logging` on it."""
+    # The thread inherits this mask, so that it never receives the program's signals.
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    try:
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+        _thread.start_new_thread(run, ())
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
 def _forget_finished() -> None:
     _closing.difference_update([reader for reader in list(_closing)
                                 if reader._foreign or reader.is_finished])
@@ -120,13 +132,7 @@ class _ThreadReader(_Reader):
         fork_gate.install()
         run = self._run
         self.threads.add(run)
-        # The thread inherits this mask, so that it never receives the program's signals.
-        before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
-        try:
-            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-            _thread.start_new_thread(run, ())
-        finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        start_unlisted_thread(run)
 
     def flush(self, timeout_ns: int) -> bool:
         self.records.drained.wait(timeout_ns)

@@ -9,15 +9,18 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.logging.Logger;
 
 /** One call of lead(). leaders.py describes the commands and the events. */
 final class Leading {
   private static final BlockingQueue<String> COMMANDS = new LinkedBlockingQueue<>();
+  private static final Logger LOGGER = Logger.getLogger("holdfast");
 
   private static void work(Grant grant) throws Exception {
-    System.out.println("working " + grant.token());
+    System.out.println(grant.shouldStop() ? "shouldStop() is true" : "working " + grant.token());
     switch (nextCommand(grant)) {
       case "fail" -> throw new IOException("planted failure");
+      case "forge" -> throw new IOException("wrapped", new IOException("a\nFORGED\r\033[2J"));
       case "panic" -> throw new AssertionError("planted panic");
       case "cancel" -> throw new IllegalStateException(new InterruptedException());
       case "resign" -> grant.close();
@@ -37,7 +40,7 @@ final class Leading {
         System.out.println("blocking");
       } catch (InterruptedException told) {
         if (!wasTold) {
-          System.out.println("told");
+          System.out.println(grant.shouldStop() ? "told" : "shouldStop() is false");
         }
         wasTold = true;
       }
@@ -56,11 +59,21 @@ final class Leading {
     } catch (ExecutionException failed) {
       Throwable cause = failed.getCause();
       return cause instanceof Error ? "panicked" : "failed " + cause.getMessage();
+    } finally {
+      System.err.println("lead is over");
     }
   }
 
   /** Takes the election's name, the value, and the TTL in seconds. */
   public static void main(String[] args) {
+    // The JDK removes its log handlers at SIGTERM, but not this filter.
+    LOGGER.setFilter(line -> {
+      System.err.println(line.getMessage());
+      if (System.getenv("LOGGER_HANGS") != null) {
+        new CompletableFuture<Void>().join();
+      }
+      return false;
+    });
     var client = Client.connect();
     var caller = new Thread(() -> System.out.println(outcome(client, args)));
     Runtime.getRuntime().addShutdownHook(new Thread(() -> {

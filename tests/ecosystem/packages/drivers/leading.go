@@ -29,6 +29,8 @@ func work(ctx context.Context, g *holdfast.Grant) error {
 	switch command {
 	case "fail":
 		return errors.New("planted failure")
+	case "forge":
+		return errors.New("a\nFORGED\r\x1b[2J")
 	case "panic":
 		panic("planted panic")
 	case "cancel":
@@ -40,6 +42,7 @@ func work(ctx context.Context, g *holdfast.Grant) error {
 }
 
 func outcome(ctx context.Context, c *holdfast.Client, ttl time.Duration) (result string) {
+	defer log.Print("lead is over")
 	defer func() {
 		if recover() == "planted panic" {
 			result = "panicked"
@@ -58,6 +61,12 @@ func outcome(ctx context.Context, c *holdfast.Client, ttl time.Duration) (result
 	return "failed " + err.Error()
 }
 
+// logSlowly shows whether Lead waits for its last warning, which an exit would otherwise lose.
+func logSlowly(format string, args ...any) {
+	time.Sleep(20 * time.Millisecond)
+	log.Printf(format, args...)
+}
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -65,7 +74,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c, err := holdfast.Connect(holdfast.Config{})
+	c, err := holdfast.Connect(holdfast.Config{Logf: logSlowly})
 	if err != nil {
 		log.Fatal(err)
 	}

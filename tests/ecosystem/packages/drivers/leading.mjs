@@ -15,6 +15,7 @@ async function work(grant, signal) {
   const [command] = await once(commands, "command");
   signal.onabort = null;
   if (command === "fail") throw new Error("planted failure");
+  if (command === "forge") throw new Error("wrapped", { cause: new Error("a\nFORGED\r\x1b[2J") });
   if (command === "cancel") await sleep(0, null, { signal: AbortSignal.abort() });
   if (command === "resign") await grant.release();
 }
@@ -27,6 +28,8 @@ createInterface({ input: process.stdin })
   .on("line", (line) => (line === "close" ? client.close() : commands.emit("command", line)))
   .on("close", () => process.exit());
 console.log("ready");
-lead(client, name, value, { ttlMs: ttl * 1000, signal: stop.signal }, work).then(
-  () => console.log("returned"),
-  (error) => console.log(error instanceof HoldfastError ? error.code : `failed ${error.message}`));
+lead(client, name, value, { ttlMs: ttl * 1000, signal: stop.signal }, work)
+  .finally(() => console.error("lead is over"))
+  .then(() => "returned",
+    (error) => (error instanceof HoldfastError ? error.code : `failed ${error.message}`))
+  .then(console.log);

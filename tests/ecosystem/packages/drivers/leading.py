@@ -1,4 +1,4 @@
-"""One call of lead(), in the form that the first argument names: python, asyncio or gevent.
+"""One call of lead(), in the form that the first argument names.
 
 leaders.py describes the commands and the events.
 """
@@ -35,6 +35,8 @@ def read_commands(close):
 def fail_if_asked(command):
     if command == "fail":
         raise TimeoutError("planted failure")  # which asyncio.timeout() raises too
+    if command == "forge":
+        raise ExceptionGroup("wrapped", [OSError("a\nFORGED\r\x1b[2J")])
     if command == "panic":
         sys.exit(3)
 
@@ -44,7 +46,10 @@ def reporting(close):
     threading.Thread(target=read_commands, args=[close], daemon=True).start()
     print("ready")
     try:
-        yield
+        try:
+            yield
+        finally:
+            os.write(2, b"lead is over\n")
         print("returned")
     except asyncio.CancelledError:
         print("cancelled")
@@ -54,7 +59,7 @@ def reporting(close):
         print("closed" if "was closed" in str(error) else error.code)
     except holdfast.Error as error:
         print(error.code)
-    except TimeoutError as error:
+    except (TimeoutError, ExceptionGroup) as error:
         print("failed", error)
 
 
@@ -67,7 +72,7 @@ def work(grant, ending):
     print("working", grant.token)
     while not commands:
         if ending.wait(POLL_S):
-            print("told")
+            print("told" if grant.should_stop else "should_stop is false")
             break
     while not commands:
         time.sleep(POLL_S)
@@ -84,7 +89,8 @@ async def async_work(grant):
             await asyncio.sleep(POLL_S)
         except asyncio.CancelledError:
             if not was_told:
-                print("told")
+                is_expected = grant.should_stop or FORM == "asyncio-without-stop"
+                print("told" if is_expected else "should_stop is false")
             was_told = True
     fail_if_asked(command := commands.popleft())
     if command == "cancel":
@@ -103,13 +109,15 @@ def main():
 
 async def async_main():
     cell, loop = aio.connect(), asyncio.get_running_loop()
-    loop.add_signal_handler(signal.SIGTERM, on_sigterm, asyncio.current_task().cancel)
+    stop = asyncio.Event() if FORM == "asyncio" else None
+    shut_down = stop.set if stop else asyncio.current_task().cancel
+    loop.add_signal_handler(signal.SIGTERM, on_sigterm, shut_down)
     with reporting(lambda: asyncio.run_coroutine_threadsafe(cell.close(), loop)):
-        await cell.lead(NAME, VALUE.encode(), async_work, ttl=int(TTL))
+        await cell.lead(NAME, VALUE.encode(), async_work, stop=stop, ttl=int(TTL))
     await asyncio.Event().wait()
 
 
-if FORM == "asyncio":
+if FORM.startswith("asyncio"):
     asyncio.run(async_main())
 else:
     main()

@@ -197,9 +197,12 @@ public final class Client implements AutoCloseable {
    * a loss or an outage it campaigns again, so the work can run more than once. It returns when the
    * work has returned without a loss.
    *
-   * <p>To shut down, interrupt the calling thread. In each term the work runs on a new thread,
-   * which a loss or a shutdown interrupts. Close the client only after this method has returned,
-   * because closing resigns immediately.
+   * <p>To shut down, interrupt the calling thread. In each term the work runs on a new thread. A
+   * loss or a shutdown makes {@link Grant#shouldStop} true, and interrupts that thread. Close the
+   * client only after this method has returned, because closing resigns immediately.
+   *
+   * <p>It logs a warning if it ends for any reason other than a shutdown or a closed client, and if
+   * the work hasn't returned one TTL after a loss.
    *
    * @throws InterruptedException after a shutdown
    * @throws ExecutionException if the work failed and the cell confirmed the resignation; without

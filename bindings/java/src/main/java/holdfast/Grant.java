@@ -15,6 +15,7 @@ public final class Grant implements AutoCloseable {
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
   private final Runnable unlink;
   private volatile CompletableFuture<Void> released;
+  private volatile boolean isShuttingDown;
 
   /** Runs on the loop when the lock is lost, so it must not block. */
   volatile Runnable afterLoss = () -> { };
@@ -52,6 +53,14 @@ public final class Grant implements AutoCloseable {
     return lease.isAlive() && released == null;
   }
 
+  /**
+   * Returns true once the lock isn't held, or the {@link Client#lead} that passed this grant is
+   * shutting down. Unlike a thread's interrupt status, it stays true.
+   */
+  public boolean shouldStop() {
+    return isShuttingDown || !held();
+  }
+
   /** Returns a future that completes when the lock is lost, but never after a release. */
   public CompletableFuture<LockLostException> lost() {
     return lost.copy();
@@ -86,6 +95,11 @@ public final class Grant implements AutoCloseable {
     } catch (InterruptedException interrupted) {
       Thread.currentThread().interrupt();
     }
+  }
+
+  /** Makes shouldStop() true, although the lock is still held. */
+  void beginShutdown() {
+    isShuttingDown = true;
   }
 
   /** Returns why the lock is not held. Call it only after held() has returned false. */

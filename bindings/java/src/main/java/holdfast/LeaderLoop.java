@@ -2,13 +2,20 @@ package holdfast;
 
 import static holdfast.HoldfastException.hasCode;
 
+import java.io.PrintWriter;
+import java.io.StringWriter;
+import java.math.BigDecimal;
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /** One call of Client.lead(), on the caller's thread. An interrupt of that thread is a shutdown. */
 final class LeaderLoop {
   private static final long PAUSE_MS = 1000;
+  private static final String HAS_ENDED = "lead() has ended, and won't campaign again";
 
   private final Client client;
   private final Scope clientScope;
@@ -21,15 +28,35 @@ final class LeaderLoop {
     this.clientScope = clientScope;
     this.log = log;
     this.name = name;
-    this.work = Objects.requireNonNull(work, "work");
+    this.work = work;
   }
 
   void run(String value, LockOptions options)
       throws HoldfastException, InterruptedException, ExecutionException {
+    try {
+      serveTerms(value, options);
+    } catch (ExecutionException failed) {
+      warn(HAS_ENDED + ": the work failed", failed.getCause());
+      throw failed;
+    } catch (HoldfastException error) {
+      if (!hasCode(error, "closed")) {
+        warn(HAS_ENDED + ": " + error.getMessage());
+      }
+      throw error;
+    } catch (RuntimeException | Error error) {
+      warn(HAS_ENDED, error);
+      throw error;
+    }
+    warn(HAS_ENDED + ": the work returned");
+  }
+
+  private void serveTerms(String value, LockOptions options)
+      throws HoldfastException, InterruptedException, ExecutionException {
+    Objects.requireNonNull(work, "work");
     while (true) {
       boolean isFinished = false;
       try {
-        isFinished = serveTerm(client.campaign(name, value, options));
+        isFinished = serveTerm(client.campaign(name, value, options), options.terms().ttlMs());
       } catch (HoldfastException error) {
         throwIfInterrupted();
         if (!hasCode(error, "unavailable")) {
@@ -49,8 +76,8 @@ final class LeaderLoop {
   }
 
   /** Runs the work, and resigns. Returns false if the term counts as lost. */
-  private boolean serveTerm(Grant grant) throws ExecutionException {
-    Throwable failure = new LeaderTerm(grant, work).run();
+  private boolean serveTerm(Grant grant, long ttlMs) throws ExecutionException {
+    Throwable failure = new LeaderTerm(grant, work, ttlMs, () -> warnOverdue(ttlMs)).run();
     // held() can't classify a failure: after a forced release, a fenced write fails before the
     // client notices the loss.
     Throwable resignError = resign(grant);
@@ -58,7 +85,7 @@ final class LeaderLoop {
       if (resignError == null || failure instanceof Error) {
         throw new ExecutionException(failure);
       }
-      warn("the work failed in a term that counts as lost: " + failure);
+      warn("the work failed in a term that counts as lost", failure);
       return false;
     }
     if (resignError instanceof LockLostException) {
@@ -86,7 +113,38 @@ final class LeaderLoop {
     }
   }
 
+  /** Logs on another thread, because this one must stay free to pass on a shutdown. */
+  private void warnOverdue(long ttlMs) {
+    String seconds = BigDecimal.valueOf(ttlMs, 3).stripTrailingZeros().toPlainString();
+    String line = lineOf("the leadership ended " + seconds + " s ago, but the work has not"
+        + " returned, and may overlap with the next leader's");
+    Loop.start(() -> {
+      log.enqueue(line);
+      return CompletableFuture.completedFuture(null);
+    });
+  }
+
   private void warn(String text) {
-    log.warn("election " + Json.write(name) + ": " + text);
+    log.warn(lineOf(text));
+  }
+
+  /** The stack trace is part of the message, because a logger would print it without escaping. */
+  private void warn(String text, Throwable failure) {
+    var trace = new StringWriter();
+    String cause;
+    try {
+      cause = failure.toString();
+      failure.printStackTrace(new PrintWriter(trace));
+    } catch (RuntimeException brokenMessage) { // it must not replace the failure
+      cause = failure.getClass().getName();
+    }
+    String indented = Stream.of(trace.toString().split(System.lineSeparator()))
+        .map(line -> "\n  " + Messages.printable(line.replace("\t", "  ")))
+        .collect(Collectors.joining());
+    log.warn(lineOf(text + ": " + cause) + indented);
+  }
+
+  private String lineOf(String text) {
+    return Messages.printable("election " + Json.write(name) + ": " + text);
   }
 }

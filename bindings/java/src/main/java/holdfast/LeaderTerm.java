@@ -18,6 +18,8 @@ final class LeaderTerm {
   private static final long CHECK_HELD_EVERY_MS = 100;
 
   private final Grant grant;
+  private final long ttlMs;
+  private final Runnable onOverdue;
   private final Thread worker;
   // Thread.join() would pin a virtual caller to its carrier for the whole term, before Java 24.
   private final CountDownLatch returned = new CountDownLatch(1);
@@ -25,8 +27,11 @@ final class LeaderTerm {
   private volatile boolean isShuttingDown;
   private volatile Throwable failure;
 
-  LeaderTerm(Grant grant, LeaderWork work) {
+  /** Calls onOverdue, which must not block, if the work hasn't returned ttlMs after a loss. */
+  LeaderTerm(Grant grant, LeaderWork work, long ttlMs, Runnable onOverdue) {
     this.grant = grant;
+    this.ttlMs = ttlMs;
+    this.onOverdue = onOverdue;
     worker = new Thread(() -> call(work), "holdfast-leader");
   }
 
@@ -41,20 +46,42 @@ final class LeaderTerm {
       return noThread;
     }
     grant.lost().thenRun(this::onLoss);
-    while (returned.getCount() > 0) {
-      try {
-        returned.await(CHECK_HELD_EVERY_MS, TimeUnit.MILLISECONDS);
-      } catch (InterruptedException shutdown) {
-        onShutdown();
-      }
-      if (!grant.held()) {
-        onLoss();
-      }
+    while (isWorking() && grant.held()) {
+      awaitBriefly();
+    }
+    if (isWorking()) {
+      onLoss();
+      awaitAfterLoss();
     }
     if (isShuttingDown) {
       Thread.currentThread().interrupt();
     }
     return failure;
+  }
+
+  private void awaitAfterLoss() {
+    long overdueAtMs = Clock.awakeMs() + ttlMs;
+    while (isWorking() && Clock.awakeMs() < overdueAtMs) {
+      awaitBriefly();
+    }
+    if (isWorking()) {
+      onOverdue.run();
+    }
+    while (isWorking()) {
+      awaitBriefly();
+    }
+  }
+
+  private boolean isWorking() {
+    return returned.getCount() > 0;
+  }
+
+  private void awaitBriefly() {
+    try {
+      returned.await(CHECK_HELD_EVERY_MS, TimeUnit.MILLISECONDS);
+    } catch (InterruptedException shutdown) {
+      onShutdown();
+    }
   }
 
   private void call(LeaderWork work) {
@@ -79,6 +106,7 @@ final class LeaderTerm {
   private void onShutdown() {
     if (!isShuttingDown) {
       isShuttingDown = true;
+      grant.beginShutdown(); // first, so that work which catches the interrupt sees the reason
       worker.interrupt();
     }
   }

@@ -1,0 +1,213 @@
+"""asyncio's lead() with `stop`, where the work has its own task."""
+
+import asyncio
+import contextvars
+import functools
+import threading
+
+import pytest
+
+import holdfast
+from cell import own_address
+from holdfast import aio
+
+PATIENCE_S = 60
+SEVERAL_POLLS_S = 0.2
+
+
+def in_loop(test):
+    """Runs an async test, which must leave no task behind."""
+    @functools.wraps(test)
+    def run(**fixtures):
+        async def main():
+            async with asyncio.timeout(PATIENCE_S):
+                await test(**fixtures)
+            await asyncio.sleep(0)  # a cancelled task ends at its next step
+            assert asyncio.all_tasks() == {asyncio.current_task()}
+        asyncio.run(main())
+    return run
+
+
+async def never(_):
+    pytest.fail("the work has started")
+
+
+class StubbornWork:
+    """Swallows every cancellation, and returns only once `may_return` is set."""
+
+    def __init__(self):
+        self.grants, self.cancellations = asyncio.Queue(), asyncio.Queue()
+        self.may_return = asyncio.Event()
+
+    async def __call__(self, grant):
+        self.grants.put_nowait(grant)
+        while not self.may_return.is_set():
+            try:
+                await self.may_return.wait()
+            except asyncio.CancelledError:
+                self.cancellations.put_nowait(grant.should_stop)
+
+    async def expect_one_cancellation(self):
+        assert await self.cancellations.get(), "should_stop was false"
+        await asyncio.sleep(SEVERAL_POLLS_S)
+        assert self.cancellations.empty()
+
+
+@pytest.fixture(name="connection")
+def fixture_connection(local):
+    connection = aio.connect(local.endpoints)
+    yield connection
+    asyncio.run(connection.close())
+
+
+@pytest.fixture(name="stop")
+def fixture_stop():
+    return asyncio.Event()
+
+
+@pytest.fixture(name="lead")
+def fixture_lead(connection, name, stop):
+    return lambda work, ttl=600: asyncio.create_task(
+        connection.lead(name, b"", work, stop=stop, ttl=ttl))
+
+
+@in_loop
+async def test_stop_cancels_once_and_lead_waits_for_the_work(lead, stop, connection, name, caplog):
+    leading = lead(work := StubbornWork())
+    grant = await work.grants.get()
+    await asyncio.sleep(0)
+    assert not grant.should_stop
+    stop.set()
+    stop.clear()
+    await work.expect_one_cancellation()
+    assert grant.should_stop and grant.held and not leading.done()
+    work.may_return.set()
+    assert await leading is None
+    assert not (await connection.describe(name)).holders and not caplog.records
+
+
+@in_loop
+async def test_each_cancellation_of_the_caller_reaches_the_work(lead, connection, name, caplog):
+    leading = lead(work := StubbornWork())
+    grant = await work.grants.get()
+    for _ in range(3):
+        leading.cancel()
+        await work.expect_one_cancellation()
+        assert grant.held and not leading.done()
+    work.may_return.set()
+    await asyncio.wait([leading])
+    assert leading.cancelled()
+    assert not (await connection.describe(name)).holders and not caplog.records
+
+
+@in_loop
+async def test_a_loss_and_a_later_stop_each_cancel_once(lead, stop, local):
+    leading = lead(work := StubbornWork())
+    local.expire(await work.grants.get())
+    await work.expect_one_cancellation()
+    stop.set()
+    await work.expect_one_cancellation()
+    work.may_return.set()
+    assert await leading is None and work.grants.empty()
+
+
+@in_loop
+async def test_stop_does_not_cancel_the_cleanup_of_work_that_polls_often(lead, stop):
+    cleaned = []
+
+    async def work(grant):
+        asyncio.get_running_loop().call_soon(stop.set)
+        try:
+            while not grant.should_stop:
+                await asyncio.sleep(0.02)
+        finally:
+            await asyncio.sleep(SEVERAL_POLLS_S)
+            cleaned.append(grant.held)
+    await lead(work)
+    assert cleaned == [True]
+
+
+@in_loop
+async def test_work_that_sets_stop_itself_has_shut_down(lead, stop, caplog):
+    async def work(grant):
+        stop.set()
+        assert grant.should_stop
+    await lead(work)
+    assert not caplog.records
+
+
+@in_loop
+async def test_an_event_that_is_already_set_starts_no_campaign(lead, stop, connection, name):
+    stop.set()
+    await lead(never)
+    assert not await connection.history(name)
+
+
+@in_loop
+async def test_stop_ends_a_campaign_during_an_outage(stop, caplog):
+    async with aio.connect(f"{own_address()}:7299", timeout=600) as unreachable:
+        asyncio.get_running_loop().call_later(SEVERAL_POLLS_S, stop.set)
+        await unreachable.lead("a", b"", never, stop=stop)
+    assert "campaign again" not in caplog.text
+
+
+@in_loop
+async def test_a_threading_event_is_rejected(connection, name):
+    with pytest.raises(TypeError, match="must be an asyncio.Event, not threading.Event"):
+        await connection.lead(name, b"", never, stop=threading.Event())
+
+
+@in_loop
+async def test_each_term_has_a_new_task_with_a_copy_of_the_context(connection, name, stop, local):
+    variable, seen = contextvars.ContextVar("variable"), []
+
+    async def work(grant):
+        seen.append((asyncio.current_task(), variable.get()))
+        variable.set("the work's")
+        if len(seen) == 1:
+            local.expire(grant)
+    variable.set("the caller's")
+    await connection.lead(name, b"", work, stop=stop)
+    tasks, values = zip(*seen)
+    assert len({asyncio.current_task(), *tasks}) == 3
+    assert [*values, variable.get()] == ["the caller's"] * 3
+
+
+@in_loop
+async def test_a_timeout_around_lead_resigns_and_is_reported(connection, name, stop):
+    async def work(_):
+        timeout.reschedule(0)
+        await asyncio.Event().wait()
+    with pytest.raises(TimeoutError):
+        async with asyncio.timeout(None) as timeout:
+            await connection.lead(name, b"", work, stop=stop)
+    assert not (await connection.describe(name)).holders
+
+
+@in_loop
+async def test_a_failure_survives_a_simultaneous_cancellation(lead):
+    async def work(_):
+        leading.cancel()
+        raise holdfast.Conflict("planted failure")
+    leading = lead(work)
+    with pytest.raises(holdfast.Conflict):
+        await leading
+
+
+def test_the_end_of_asyncio_run_cancels_the_work_once_and_resigns(lead, local, name):
+    cleaned = []
+
+    async def main():
+        async def work(grant):
+            started.set()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                await asyncio.sleep(SEVERAL_POLLS_S)
+                cleaned.append(grant.held)
+        started = asyncio.Event()
+        lead(work)
+        await started.wait()
+    asyncio.run(main())
+    with holdfast.connect(local.endpoints) as cell:
+        assert cleaned == [True] and not cell.describe(name).holders
