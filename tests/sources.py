@@ -43,7 +43,7 @@ TESTS = {
     "debian/": "ecosystem/packaging",
     "dev": "ecosystem/packaging/dev_test.py",
     "docs/": "system/docs system/python/docs_test.py tidy/tidy.py",
-    "docs/election.md": "system/docs ecosystem/packages/election_page_test.py tidy/tidy.py",
+    "docs/election.md": "system/docs ecosystem/packages/election_*page_test.py tidy/tidy.py",
     "docs/http.md": "system/http/http_sessions_test.py tidy/tidy.py",
     "docs/integrations.md": "ecosystem/python ecosystem/packages/spring* tidy/tidy.py",
     "docs/kubernetes.md": "ecosystem/packaging/kubernetes_test.py tidy/tidy.py",

@@ -74,6 +74,7 @@ prepare() {
       install_packages languages
       unpack haproxy nginx
       prepare_newest_runtimes ;;
+    */election_server_page_test.py) install_packages languages frameworks ;;
     ecosystem/packages* | */http_clients_test.py)
       install_packages languages
       command -v npm >/dev/null || install_packages npm

@@ -25,7 +25,7 @@ strict = True
 disallow_untyped_defs = False
 disallow_untyped_calls = False
 disallow_untyped_decorators = False
-[mypy-billing.*,celery.*,pytest.*,redis.*]
+[mypy-billing.*,celery.*,fastapi.*,pytest.*,redis.*]
 ignore_missing_imports = True
 follow_imports = skip
 """

@@ -41,7 +41,7 @@ def program_of(language, page):
             source = in_template("guide_leader.cc", source)
         return SERVICES[language], source
     blocks = pages.blocks_of(f"bindings/{language}/README.md", KINDS[language])
-    (example,) = (block for block in blocks if re.search(r"\b(lead|campaign)\(", block))
+    (example,) = (block for block in blocks if re.search(r"\b[lL]ead\(", block))
     return TEMPLATES[language], in_template(TEMPLATES[language], example)
 
 
