@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/data_lost.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/store/data_dir.h"
 #include "lockcore/store/member_notes.h"
@@ -234,7 +235,7 @@ struct LogDb::Impl {
       // Without log.db its promises are gone, so nothing beside it makes this an empty node (P10).
       if (files_.exists(path_ + "-wal") || has_state_file(files_, dir_)) {
         throw StoreError(Kind::kDiskLost,
-                         path_ +
+                         base::data_lost(path_) +
                              ": is missing, but the directory was in use: this node's votes "
                              "are lost, and it must not vote again",
                          kReplaceAdvice);

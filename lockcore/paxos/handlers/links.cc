@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "lockcore/base/data_lost.h"
 #include "lockcore/paxos/handlers/following.h"
 #include "lockcore/paxos/members/succession.h"
 #include "lockcore/paxos/watch/timer_watch.h"
@@ -66,7 +67,7 @@ std::optional<Refusal> on_hello(ReplicaState& s, const Hello& hello, Effects& fx
   Admission::Verdict verdict =
       s.admission.on_hello(hello, s.log.recorded(), s.roles.is(Role::kLeader), fx);
   if (verdict.refusal) {
-    if (verdict.is_fatal) s.fail(verdict.refusal->reason, fx);
+    if (verdict.is_fatal) s.fail(base::data_lost(verdict.refusal->reason), fx);
     return std::move(verdict.refusal);
   }
   Peer& peer = *s.members.find(hello.node);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "lockcore/base/ballot_text.h"
+#include "lockcore/base/data_lost.h"
 #include "lockcore/base/kinship.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/paxos/text.h"
@@ -50,7 +51,7 @@ std::optional<std::string> Admission::check_self(Effects& fx) const {
                     members_.listed_text(), stored));
   }
   if (member != nullptr && member->incarnation != incarnation_) {
-    return refuse_as_lost(self, "registered it with another disk").reason;
+    return base::data_lost(refuse_as_lost(self, "registered it with another disk").reason);
   }
   if (members_.is_build_too_old()) return members_.too_old_text(config.level);
   return std::nullopt;
@@ -110,8 +111,8 @@ std::optional<std::string> Admission::on_refused(base::NodeId by, const Refusal&
   const bool is_of_another_cell = refusal.cell && cell && refusal.cell != cell;
   if (!is_of_another_cell) {
     if (refusal.disk_lost) {
-      ban_directory(refusal.reason, now, fx);
-      return text;
+      ban_directory(base::data_lost(refusal.reason), now, fx);
+      return base::data_lost(text);
     }
     if (refusal.needs > options_.level) return members_.too_old_text(refusal.needs);
     if (is_removal_confirmed(by, refusal)) return text;
