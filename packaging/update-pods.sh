@@ -7,7 +7,8 @@ usage() {
 Usage: update-pods.sh [KUBECTL-OPTION...]
 
 Replaces every pod of the StatefulSet holdfast, one at a time. Options, such as
---namespace, are passed to kubectl. Exits with status 1 if it gives up.
+--namespace, are passed to kubectl. Exits with status 1 if it gives up, or if a
+command of kubectl holdfast is changing the cell.
 
 Environment:
   STABLE_SECONDS  how long it must be safe to delete a pod before it is deleted (10)
@@ -71,15 +72,43 @@ is_healthy() { are_ready "${pods[@]}" && has_spare_voter "$witness"; }
 # await CHECK...: faults take a few seconds to detect, so the check must pass repeatedly.
 await() {
   local reason passed=0 failed=0
-  while ((passed <= stable_seconds)); do
+  while true; do
     if reason=$("$@" 2>&1); then
       passed=$((passed + 1))
+      ((passed <= stable_seconds)) || return 0
     else
       passed=0 failed=$((failed + 1))
       ((failed < attempts)) || fail "the update stopped: $reason" || exit
     fi
     sleep 1
   done
+}
+
+# `kubectl holdfast update` renews its lease before it responds, and can't respond if it was killed.
+confirm_lease() {
+  local response holder
+  if [[ -n ${HOLDFAST_PLUGIN_HOLDS_LEASE-} ]]; then
+    echo "is the lease still held?"
+    read -r response || :
+    [[ $response == yes ]] || fail "the update stopped: the plugin has lost its lease"
+  else
+    # The script also works for a user who may not read ConfigMaps.
+    holder=$(kube get configmap holdfast-lease --ignore-not-found -o 'jsonpath={.data.holder}') || :
+    [[ -z $holder ]] ||
+      fail "the update stopped: $holder is running. If it was killed, run it again first"
+  fi
+}
+
+delete_pod() {
+  local uid now
+  uid=$(field "pod/$1" '{.metadata.uid}')
+  confirm_lease
+  # kubectl's own wait can miss the deletion, because the new pod has the same name. A kuberc can
+  # make kubectl ask, and without an answer it deletes nothing and exits with 0.
+  kube delete pod "$1" --wait=false --interactive=false
+  now=$(kube get pod "$1" --ignore-not-found \
+    -o 'jsonpath={.metadata.uid}{.metadata.deletionTimestamp}')
+  [[ $now != "$uid" ]] || fail "the update stopped: kubectl didn't delete $1. Check your kuberc"
 }
 
 case ${1-} in -h | --help) usage; exit ;; esac
@@ -103,8 +132,7 @@ witness=${pods[replicas - 1]}
 for next in "${pods[@]}"; do
   echo "waiting until it is safe to replace $next"
   await may_delete "$next"
-  # kubectl's own wait can miss the deletion, because the new pod has the same name.
-  kube delete pod "$next" --wait=false
+  delete_pod "$next"
   witness=$next
 done
 await is_healthy

@@ -10,15 +10,21 @@ Each module imports only those above it:
     console       errors, and output that is safe for a terminal
     waiting       retries with a time limit
     files         replaces a local file atomically
-    plan          steps, and the confirmation before them
+    backup_file   reads a backup's cell, age and revision
+    transfer      the input and output of `kubectl exec`
     kubectl       runs kubectl in one context and namespace
+    lease         lets only one changing command run at a time
+    plan          steps, and the confirmation before them
     cluster       the StatefulSet, its pods and claims, and holdfast-ids
     manifest      the user's statefulset.yaml
     journal       the ConfigMap that records unfinished commands
     cell          runs lockctl in the pods
     volume        the shell scripts that read and write a pod's volume
+    diagnosis     evidence that a volume is lost, and advice for a cell without a leader
     deployment    all of the above for one cell, as the commands receive it
     membership    the steps that `scale` and `replace` share
+    maintenance   the steps that `restore` and `abort` share
+    preflight     the checks before a cell is stopped
     sources       what `restore` and `recover` create a cell from
     commands/     one module for each command; `restore` includes `recover`
     cli           the command line

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from .cluster import NAME, Cluster, pod_name
 from .console import Failure, NotYet, one_line
-from .kubectl import Json, Kubectl
+from .kubectl import Json, Kubectl, Unreachable
 
 STATUS_TIMEOUT_S, CHANGE_TIMEOUT_S = 5, 30
 EXEC_ALLOWANCE_S = 15  # for kubectl to reach the container
@@ -119,6 +119,7 @@ class View:
 class Cell:
     def __init__(self, kubectl: Kubectl, cluster: Cluster) -> None:
         self._kubectl, self._cluster = kubectl, cluster
+        self.exec_errors: dict[int, str] = {}  # pod -> why the last `view_from` couldn't ask it
 
     def address_of(self, index: int) -> str:
         return f"{pod_name(index)}.{NAME}.{self._kubectl.namespace}.svc:7420"
@@ -132,7 +133,7 @@ class Cell:
             return result
         error = find_error(done.stderr)
         if error is None:
-            raise NotYet(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
+            raise Unreachable(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
         raise Refused(error) if done.returncode in PERMANENT_ERRORS else NotYet(error["message"])
 
     # -- queries -----------------------------------------------------------------------------------
@@ -144,8 +145,12 @@ class Cell:
 
     def view_from(self, index: int) -> View | None:
         """None if the pod's daemon doesn't respond."""
+        self.exec_errors.pop(index, None)
         try:
             result = self._lockctl(index, STATUS_TIMEOUT_S, "members")
+        except Unreachable as error:
+            self.exec_errors[index] = str(error)
+            return None
         except (NotYet, Refused):
             return None
         nodes = [self._node(row) for row in result["members"]]
@@ -156,6 +161,7 @@ class Cell:
     def views(self) -> Iterator[View]:
         """Asks each running pod in turn. Ready pods come first, because a dead one takes long."""
         pods = self._cluster.pods()
+        self.exec_errors.clear()
         for index in sorted(pods, key=lambda index: not pods[index].is_ready):
             if pods[index].is_running and (view := self.view_from(index)):
                 yield view
@@ -175,7 +181,8 @@ class Cell:
             return view
         unready = [self._cluster.describe(index, pod)
                    for index, pod in self._cluster.pods().items() if not pod.is_ready]
-        raise NotYet("; ".join(["the cell has no leader that `kubectl exec` reaches", *unready]))
+        raise NotYet("; ".join(["the cell has no leader that `kubectl exec` reaches", *unready,
+                                *self.exec_errors.values()]))
 
     def is_healthy(self, view: View, member: Node) -> bool:
         """For 30 s after a pod's restart, a DNS cache may hide it from lockctl in other pods."""
@@ -203,6 +210,7 @@ class Cell:
         obstacle = NotYet(f"no member but {pod_name(subject)} responds")
         for index in [view.pod] if view.pod != subject else others:
             try:
+                self._kubectl.before_change()
                 self._lockctl(index, CHANGE_TIMEOUT_S, "member", *arguments)
                 return
             except NotYet as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import functools
 import io
 import re
 import signal
@@ -11,10 +12,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from .cluster import NAME, index_after
-from .commands import backup, install, replace, restore, scale, status, update
+from .commands import abort, backup, install, replace, restore, scale, status, update
 from .console import Failure, complain, say
 from .deployment import Deployment
 from .kubectl import Kubectl
+from .lease import Lease
 from .plan import Plan, carry_out
 from .sources import BackupFile, Survivor
 
@@ -28,6 +30,7 @@ COMMANDS = {
     "backup": "Save a verified backup in a local file.",
     "restore": "Replace the cell with a new one of three nodes, from a backup.",
     "recover": "After a lost majority, create a new cell of three nodes from the newest volume.",
+    "abort": "Undo an unfinished restore or recover, and bring the old cell back.",
 }
 DEFAULTS = {"namespace": None, "context": None, "kubeconfig": None, "dry_run": False, "yes": False,
             "filename": Path("statefulset.yaml"), "timeout": 300.0, "longest_ttl": None,
@@ -117,23 +120,31 @@ def run(options: argparse.Namespace) -> None:
     deployment = Deployment(kubectl, options.filename, options.timeout)
     if options.command == "status":
         return status.show(deployment)
+    # A plan is made twice, but the backup is read and uploaded for its check only once.
+    backup_file = functools.cache(lambda: BackupFile(deployment, options.file))
     planners: dict[str, Callable[[], Plan]] = {
         "install": lambda: install.plan(deployment),
         "update": lambda: update.plan(deployment),
         "scale": lambda: scale.plan(deployment, options.size),
         "replace": lambda: replace.plan(deployment, options.pod, options.discard_volume),
         "backup": lambda: backup.plan(deployment, options.file),
-        "restore": lambda: restore.plan(deployment, BackupFile(deployment, options.file),
-                                        options.longest_ttl),
+        "restore": lambda: restore.plan(deployment, backup_file(), options.longest_ttl),
         "recover": lambda: restore.plan(deployment, Survivor(deployment), options.longest_ttl),
+        "abort": lambda: abort.plan(deployment),
     }
-    carry_out(planners[options.command], dry_run=options.dry_run, confirmed=options.yes)
+
+    def make_plan() -> Plan:
+        deployment.journal.load()
+        return planners[options.command]()
+
+    lease = None if options.command == "backup" else Lease(kubectl, options.command)
+    carry_out(make_plan, lease, dry_run=options.dry_run, confirmed=options.yes)
 
 
 def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")
-    # Like Ctrl-C, SIGTERM then stops a running kubectl and deletes a partial backup.
+    # Like Ctrl-C, SIGTERM then stops kubectl, deletes a partial backup and releases the lease.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     options = parse_arguments()
     try:
@@ -142,6 +153,8 @@ def main() -> int:
         complain(str(error))
         return 1
     except KeyboardInterrupt:
-        complain("interrupted. Run the same command again to finish the job")
+        can_abort = options.command in ("restore", "recover")
+        complain("interrupted. Run the same command again to finish the job"
+                 + (", or `kubectl holdfast abort` to undo it" if can_abort else ""))
         return 130
     return 0

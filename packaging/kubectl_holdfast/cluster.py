@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -64,6 +65,20 @@ class Container:
         return "off" if mode is None else mode
 
     @property
+    def may_use_tls(self) -> bool:
+        """Also if the settings may come from flags, a file or another object."""
+        mounts = [each["mountPath"] for each in self.spec.get("volumeMounts", [])]
+        return (self.tls != "off" or "--tls" in self.script or "--config" in self.script
+                or self.variable("HOLDFASTD_CONFIG") is not None
+                or any(path.startswith("/etc/holdfast") for path in mounts)
+                or len(self.spec.get("envFrom", [])) > 1)
+
+    @property
+    def founders(self) -> int:
+        """The number of nodes that bootstrap the cell."""
+        return (self.variable("HOLDFASTD_CLUSTER") or "").count("=")
+
+    @property
     def _data_mount(self) -> Json:
         return next((each for each in self.spec.get("volumeMounts", [])
                      if (each["name"], each["mountPath"].rstrip("/")) == ("data", DATA_DIR)), {})
@@ -84,12 +99,15 @@ class StatefulSet:
     replicas: int
     service: str
     container: Container
+    deletes_claims: bool  # when it is scaled down
 
     @staticmethod
     def of(found: Json) -> StatefulSet:
         spec = found["spec"]
+        policy = spec.get("persistentVolumeClaimRetentionPolicy", {})
         return StatefulSet(spec.get("replicas", 1), spec.get("serviceName", ""),
-                           Container.of(spec["template"]["spec"]))
+                           Container.of(spec["template"]["spec"]),
+                           policy.get("whenScaled") == "Delete")
 
 
 @dataclass(frozen=True)
@@ -97,7 +115,7 @@ class Pod:
     name: str
     uid: str
     container: Container
-    is_scheduled: bool
+    machine: str  # empty until the pod is scheduled
     is_terminating: bool
     is_running: bool
     is_ready: bool
@@ -123,7 +141,7 @@ class Pod:
             label = "Ready" if is_ready else "NotReady"
         else:
             label = why.get("reason", "Pending")
-        return Pod(metadata["name"], metadata["uid"], Container.of(spec), "nodeName" in spec,
+        return Pod(metadata["name"], metadata["uid"], Container.of(spec), spec.get("nodeName", ""),
                    is_terminating, is_running, is_ready,
                    None if is_running else exited.get("exitCode"), label, why.get("message", ""))
 
@@ -167,7 +185,7 @@ class Ids:
 
 class Cluster:
     def __init__(self, kubectl: Kubectl) -> None:
-        self._kubectl = kubectl
+        self._kubectl, self.namespace = kubectl, kubectl.namespace
 
     def stateful_set(self) -> StatefulSet | None:
         found = self._kubectl.get("statefulset", NAME)
@@ -182,7 +200,20 @@ class Cluster:
 
     def set_replicas(self, replicas: int) -> None:
         # Applying the manifest would also apply whatever else the user has edited in it.
-        self._kubectl.run("scale", f"statefulset/{NAME}", f"--replicas={replicas}")
+        self._kubectl.change("scale", f"statefulset/{NAME}", f"--replicas={replicas}")
+
+    def configured_size(self, stateful_set: StatefulSet) -> int:
+        """How many pods have both a claim and a node ID, whatever `replicas` is. At least three."""
+        assigned, founders = self.ids_or_defaults().assigned, stateful_set.container.founders
+        return max([FIRST_PODS, *(index + 1 for index in self.claims()
+                                  if index in assigned or index < founders)])
+
+    def is_cordoned(self, machine: str) -> bool:
+        """False if the user may not read nodes, which no Role can allow."""
+        with contextlib.suppress(Failure):
+            node = self._kubectl.get("node", machine) or {}
+            return bool(node.get("spec", {}).get("unschedulable"))
+        return False
 
     # -- pods and claims ---------------------------------------------------------------------------
 
@@ -202,11 +233,11 @@ class Cluster:
         found = self._kubectl.get_all("pvc")
         return {index: Claim.of(each) for index, each in by_index(f"data-{NAME}-", found)}
 
-    def delete_pod(self, index: int) -> None:
-        self._kubectl.delete("pod", pod_name(index))
+    def delete_pod(self, pod: Pod) -> None:
+        self._kubectl.delete("pod", pod.name, pod.uid)
 
-    def delete_claim(self, index: int) -> None:
-        self._kubectl.delete("pvc", claim_name(index))
+    def delete_claim(self, index: int, claim: Claim) -> None:
+        self._kubectl.delete("pvc", claim_name(index), claim.uid)
 
     def last_log_lines(self, pod: Pod) -> list[str]:
         done = self._kubectl.attempt("logs", pod.name, "-c", CONTAINER, "--tail=5")

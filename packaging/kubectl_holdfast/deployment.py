@@ -7,16 +7,18 @@ from pathlib import Path
 
 from . import waiting
 from .cell import Cell, View
-from .cluster import IDS, MAINTENANCE, Cluster
+from .cluster import IDS, MAINTENANCE, Cluster, pod_name
 from .console import Failure
-from .journal import GENERATING, RESTORE, STOPPING, Journal
+from .diagnosis import advice_without_leader
+from .journal import ABORTED, ABORTING, STARTING, Journal, Progress
 from .kubectl import Kubectl
 from .manifest import Manifest
-from .waiting import T
+from .waiting import GaveUp, T
 
 # How long a precondition may be false before a command refuses. An election takes less.
 SETTLE_S = 15.0
 REPEAT_ADVICE = "Fix the cause, and run the same command again."
+START_OVER_ADVICE = "To start over from a backup, see When abort refuses in kubernetes.md."
 
 
 class Deployment:
@@ -39,24 +41,38 @@ class Deployment:
         self.wait("the pods to become ready", lambda: self.cluster.check_ready(indexes),
                   "`kubectl describe pod` and `kubectl logs` show more.")
 
-    def require_leader(self) -> View:
-        return self.settle("a leader", self.cell.leaders_view,
-                           "See `kubectl holdfast status`. If a majority of the volumes is "
-                           "permanently lost, use `kubectl holdfast recover` or `restore`.")
+    def settle_with_leader(self, attempt: Callable[[], T]) -> T:
+        try:
+            return self.settle("a leader", attempt)
+        except GaveUp as error:
+            raise Failure(f"{error} {self.advice_without_leader()}") from None
 
-    def way_back(self) -> str:
-        """Advice on abandoning an unfinished restore, which is safe only before its first copy."""
-        if (self.journal.get(RESTORE) or {}).get("phase") not in (STOPPING, GENERATING):
-            return "It may already have replaced the data on some volumes."
-        return ("The old cell's data is unchanged. To go back to it, run "
-                f"{self.journal.discard_command}, remove {MAINTENANCE} from the ConfigMap {IDS}, "
-                "and delete the pods.")
+    def require_leader(self) -> View:
+        return self.settle_with_leader(self.cell.leaders_view)
+
+    def advice_without_leader(self) -> str:
+        if self.journal.progress() or self.cluster.ids_or_defaults().in_maintenance:
+            return "The pods are in maintenance."
+        return advice_without_leader(self.cluster, self.cell)
+
+    def notes_on_deleted_claims(self) -> list[str]:
+        return [f"the claim of {pod_name(index)} is being deleted, so its data will be lost."
+                for index, claim in self.cluster.claims().items() if claim.is_terminating]
+
+    @staticmethod
+    def describe_unfinished(progress: Progress) -> str:
+        if progress.phase in (ABORTING, ABORTED):
+            return "a `kubectl holdfast abort` is unfinished. Run it again."
+        return (f"a `kubectl holdfast {progress.command}` is unfinished, in the phase "
+                f"{progress.phase}. Run it again"
+                + (f". {START_OVER_ADVICE}" if progress.phase == STARTING
+                   else ", or go back to the old cell with `kubectl holdfast abort`."))
 
     def require_no_restore(self) -> None:
-        if record := self.journal.get(RESTORE):
-            raise Failure(f"a `kubectl holdfast {record['command']}` is unfinished. Run it again. "
-                          + self.way_back())
+        if progress := self.journal.progress():
+            raise Failure(self.describe_unfinished(progress))
         if self.cluster.ids_or_defaults().in_maintenance:
             raise Failure(f"{MAINTENANCE} is set in the ConfigMap {IDS}, so pods start without "
-                          "their daemons. Use `kubectl holdfast restore` or `recover`, or remove "
-                          "that key and delete the pods")
+                          "their daemons. If you set it yourself on a running cell, remove it. If "
+                          "a `restore` or `recover` left it, run that command again, because "
+                          "starting the pods on these volumes could give a lock two holders")

@@ -6,7 +6,9 @@ the pods' environment, and whose mere existence marks a cell as bootstrapped.
 
 from __future__ import annotations
 
+import contextlib
 import json
+from dataclasses import asdict, dataclass, field
 
 from .console import Failure
 from .kubectl import Json, Kubectl
@@ -14,15 +16,44 @@ from .kubectl import Json, Kubectl
 JOURNAL = "holdfast-progress"
 # The keys. A member that `scale` or `replace` removes is recorded under its pod's name.
 INSTALL, RESTORE = "install", "restore"
-# The phases of the record RESTORE, which commands/restore.py describes.
+# The phases of the record RESTORE, which commands/restore.py and commands/abort.py describe.
 STOPPING, GENERATING, COPYING, STARTING = "stopping", "generating", "copying", "starting"
+ABORTING, ABORTED = "aborting", "aborted"
+PHASES = (STOPPING, GENERATING, COPYING, STARTING, ABORTING, ABORTED)
+
+
+@dataclass
+class Progress:
+    """The record RESTORE."""
+
+    command: str
+    source: str  # a backup's digest, or "volumes"
+    run: str  # names the directories on the volumes
+    longest_ttl_s: float
+    applies_manifest: bool
+    phase: str = STOPPING
+    stage: int = 0  # the pod whose volume has the new directories; for `recover`, also the source
+    cell: str = ""
+    digests: dict[str, str] = field(default_factory=dict)  # of NODE-ID/FILE
+    # How the command found the cell. The records of 0.8.0 lack these.
+    replicas: int | None = None
+    was_in_maintenance: bool = False
+
+    def files_of(self, index: int) -> dict[str, str]:
+        """Name -> digest. Empty for a pod that the new cell doesn't include."""
+        prefix = f"{index + 1}/"
+        return {path.removeprefix(prefix): digest
+                for path, digest in self.digests.items() if path.startswith(prefix)}
 
 
 class Journal:
     def __init__(self, kubectl: Kubectl) -> None:
         self._kubectl = kubectl
-        self._object = kubectl.get("configmap", JOURNAL)
+        self._object: Json | None = None
         self.discard_command = f"`kubectl delete configmap {JOURNAL} -n {kubectl.namespace}`"
+
+    def load(self) -> None:
+        self._object = self._kubectl.get("configmap", JOURNAL)
 
     def keys(self) -> list[str]:
         return sorted((self._object or {}).get("data") or {})
@@ -36,6 +67,19 @@ class Journal:
             raise Failure(f"the record {key} in the ConfigMap {JOURNAL} is invalid. Discard it "
                           f"with {self.discard_command}") from None
 
+    def progress(self) -> Progress | None:
+        if (record := self.get(RESTORE)) is None:
+            return None
+        with contextlib.suppress(TypeError):
+            if (progress := Progress(**record)).phase in PHASES:
+                return progress
+        raise Failure(f"this plugin doesn't understand the record {RESTORE} in the ConfigMap "
+                      f"{JOURNAL}. Use the release that wrote it")
+
+    def enter(self, progress: Progress, phase: str) -> None:
+        progress.phase = phase
+        self.put(RESTORE, asdict(progress))
+
     def put(self, key: str, record: Json) -> None:
         if self._object is None:
             self._object = self._kubectl.create_config_map(JOURNAL, {key: json.dumps(record)})
@@ -46,13 +90,11 @@ class Journal:
         if self._object is None:
             return
         if set(self.keys()) <= set(keys):
-            self._kubectl.delete("configmap", JOURNAL)
+            self._kubectl.delete("configmap", JOURNAL, self._object["metadata"].get("uid"))
             self._object = None
         elif set(self.keys()) & set(keys):
             self._patch(self._object, dict.fromkeys(keys))
 
     def _patch(self, known: Json, data: Json) -> None:
-        # With the version, the slower of two concurrent commands fails, and can't undo a phase.
-        version = {"resourceVersion": known["metadata"]["resourceVersion"]}
-        self._object = self._kubectl.patch("configmap", JOURNAL,
-                                           {"metadata": version, "data": data})
+        # A plugin of 0.8.0 takes no lease. With the version, neither command can undo a phase.
+        self._object = self._kubectl.patch_unchanged("configmap", known, {"data": data})

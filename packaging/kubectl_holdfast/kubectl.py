@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import json
 import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
 from typing import IO, Any
 
 from .console import Failure, NotYet, one_line
+from .transfer import Transfer
 
 Json = dict[str, Any]
 
@@ -27,8 +32,24 @@ def parse_objects(output: bytes) -> list[Json]:
     return objects
 
 
+class Unreachable(NotYet):
+    """kubectl has timed out, couldn't run a command in a pod, or lost part of its output."""
+
+
+@contextlib.contextmanager
+def running(name: str, timeout_s: float) -> Iterator[None]:
+    try:
+        yield
+    except subprocess.TimeoutExpired:
+        raise Unreachable(f"`kubectl {name}` made no progress for {timeout_s:g}s") from None
+    except FileNotFoundError as error:
+        raise Failure(f"can't run kubectl: {error.strerror}. Is it on PATH?") from None
+
+
 class Kubectl:
     def __init__(self, kubeconfig: str | None, context: str | None, namespace: str | None) -> None:
+        self.before_change: Callable[[], None] = lambda: None  # raises Failure to prevent it
+        self._rights: dict[str, bool] = {}
         self.options = [f"--kubeconfig={kubeconfig}"] if kubeconfig else []
         # Both are looked up once, because another terminal may switch contexts during a command.
         config = self._current_config(context)
@@ -48,19 +69,10 @@ class Kubectl:
             raise Failure(one_line(done.stderr))
         return parse_objects(done.stdout)[0] if done.returncode == 0 else {}
 
-    def attempt(self, *arguments: str, stdin: bytes | IO[bytes] = b"",
-                stdout: IO[bytes] | None = None,
-                timeout_s: float = REQUEST_TIMEOUT_S) -> subprocess.CompletedProcess[bytes]:
-        data, file = (stdin, None) if isinstance(stdin, bytes) else (None, stdin)
-        try:
-            return subprocess.run(["kubectl", *self.options, *arguments], input=data, stdin=file,
-                                  stdout=stdout or subprocess.PIPE, stderr=subprocess.PIPE,
-                                  timeout=timeout_s, check=False)
-        except subprocess.TimeoutExpired:
-            raise NotYet(f"`kubectl {' '.join(arguments[:2])}` didn't finish within "
-                         f"{timeout_s:g}s") from None
-        except OSError as error:
-            raise Failure(f"can't run kubectl: {error.strerror}. Is it on PATH?") from None
+    def attempt(self, *arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+        with running(" ".join(arguments[:2]), REQUEST_TIMEOUT_S):
+            return subprocess.run(["kubectl", *self.options, *arguments], input=stdin,
+                                  capture_output=True, timeout=REQUEST_TIMEOUT_S, check=False)
 
     def run(self, *arguments: str, stdin: bytes = b"") -> bytes:
         done = self.attempt(*arguments, stdin=stdin)
@@ -70,12 +82,31 @@ class Kubectl:
 
     def exec(self, pod: str, *command: str, timeout_s: float, stdin: IO[bytes] | None = None,
              stdout: IO[bytes] | None = None) -> subprocess.CompletedProcess[bytes]:
-        """The exit status is the command's, or 1 if kubectl couldn't run it."""
-        done = self.attempt("exec", *(["-i"] if stdin else []), pod, "-c", CONTAINER, "--",
-                            *command, stdin=stdin or b"", stdout=stdout, timeout_s=timeout_s)
-        if done.returncode != 0 and b"(Forbidden)" in done.stderr:
-            raise Failure(f"`kubectl exec {pod}` failed: {one_line(done.stderr)}")
-        return done
+        """Returns only if the command has run, and all of its output has arrived."""
+        output = io.BytesIO()
+        transfer = Transfer(pod, stdin, stdout or output)
+        words = ["kubectl", *self.options, "exec", "-i", pod, "-c", CONTAINER, "--",
+                 *transfer.wrap(*command)]
+        with tempfile.TemporaryFile() as errors, running(f"exec {pod}", timeout_s):
+            with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                  stderr=errors) as process:
+                try:
+                    transfer.run(process, timeout_s)
+                finally:
+                    process.kill()
+            errors.seek(0)
+            stderr = errors.read()
+        if not transfer.is_complete:
+            kind = Failure if b"(Forbidden)" in stderr else Unreachable
+            raise kind(f"`kubectl exec {pod}` failed: "
+                       + (one_line(stderr) if process.returncode else "its output is incomplete"))
+        return subprocess.CompletedProcess(words, process.returncode, output.getvalue(), stderr)
+
+    def may(self, right: str) -> bool:
+        """`right` has the arguments of `kubectl auth can-i`."""
+        if right not in self._rights:
+            self._rights[right] = self.attempt("auth", "can-i", *right.split()).returncode == 0
+        return self._rights[right]
 
     def get(self, kind: str, name: str) -> Json | None:
         found = parse_objects(self.run("get", kind, name, "--ignore-not-found", "-o", "json"))
@@ -84,17 +115,46 @@ class Kubectl:
     def get_all(self, kind: str, *options: str) -> list[Json]:
         return parse_objects(self.run("get", kind, *options, "-o", "json"))
 
+    # -- changes -----------------------------------------------------------------------------------
+
+    def change(self, *arguments: str, stdin: bytes = b"") -> bytes:
+        self.before_change()
+        return self.run(*arguments, stdin=stdin)
+
     def create_config_map(self, name: str, data: dict[str, str]) -> Json:
         """Fails if it exists."""
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
-        return parse_objects(self.run("create", "-f", "-", "-o", "json",
-                                      stdin=json.dumps(body).encode()))[0]
+        return parse_objects(self.change("create", "-f", "-", "-o", "json",
+                                         stdin=json.dumps(body).encode()))[0]
 
     def patch(self, kind: str, name: str, changes: Json) -> Json:
         """A value of None deletes its key."""
-        return parse_objects(self.run("patch", kind, name, "--type=merge", "-p",
-                                      json.dumps(changes), "-o", "json"))[0]
+        return parse_objects(self.change("patch", kind, name, "--type=merge", "-p",
+                                         json.dumps(changes), "-o", "json"))[0]
 
-    def delete(self, kind: str, name: str) -> None:
-        # kubectl's own wait can miss the deletion, because the successor has the same name.
-        self.run("delete", kind, name, "--ignore-not-found", "--wait=false")
+    def patch_unchanged(self, kind: str, known: Json, changes: Json) -> Json:
+        """Fails if the object has changed since it was read as `known`."""
+        version = {"resourceVersion": known["metadata"]["resourceVersion"]}
+        return self.patch(kind, known["metadata"]["name"], {"metadata": version, **changes})
+
+    def apply(self, path: str) -> None:
+        try:
+            self.change("apply", "-f", path)
+        except Failure as failure:
+            # If a kuberc selects server-side apply, it rejects changes to fields that `kubectl
+            # scale` or `kubectl set` wrote. Client-side apply overwrites them.
+            try:
+                self.change("apply", "--force-conflicts", "-f", path)
+            except Failure:
+                raise failure from None  # client-side apply only rejects the flag
+
+    def delete(self, kind: str, name: str, uid: str | None) -> None:
+        """Returns once the object with that UID is gone or terminating."""
+        # kubectl's own wait can miss the deletion, because the successor has the same name. A
+        # kuberc can make kubectl ask, and without an answer it deletes nothing and exits with 0.
+        output = self.change("delete", kind, name, "--ignore-not-found", "--wait=false",
+                             "--interactive=false")
+        metadata = (self.get(kind, name) or {}).get("metadata")
+        if metadata and metadata.get("uid") == uid and "deletionTimestamp" not in metadata:
+            raise Failure(f"`kubectl delete {kind} {name}` succeeded, but didn't delete it. Check "
+                          f"your kuberc. kubectl printed: {one_line(output) or 'nothing'}")

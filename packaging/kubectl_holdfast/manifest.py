@@ -8,10 +8,10 @@ import re
 import stat
 from pathlib import Path
 
-from .cluster import NAME, StatefulSet
+from .cluster import IDS, NAME, Ids, StatefulSet
 from .console import Failure
 from .files import replacing, require_replaceable
-from .kubectl import Kubectl, parse_objects
+from .kubectl import Json, Kubectl, parse_objects
 
 DOCUMENT = re.compile(rb".+?(?=^---|\Z)", re.MULTILINE | re.DOTALL)
 IS_STATEFUL_SET = re.compile(rb"""^[ \t]*"?kind"?:[ \t]*["']?StatefulSet\b""", re.MULTILINE)
@@ -24,40 +24,54 @@ class Manifest:
         self._kubectl = kubectl
         self.path = path
 
-    def _require_file(self) -> None:
+    def require_file(self) -> None:
         if not self.path.is_file():
             raise Failure(f"there is no file {self.path}. Pass the cell's manifest with -f")
 
-    def stateful_set(self) -> StatefulSet:
-        self._require_file()
+    def _find(self, kind: str, name: str) -> Json | None:
+        self.require_file()
         output = self._kubectl.run("create", "--dry-run=client", "-o", "json", "-f", str(self.path))
-        for each in parse_objects(output):
-            if (each["kind"], each["metadata"].get("name")) == ("StatefulSet", NAME):
-                return StatefulSet.of(each)
+        return next((each for each in parse_objects(output)
+                     if (each["kind"], each["metadata"].get("name")) == (kind, name)), None)
+
+    def stateful_set(self) -> StatefulSet:
+        if found := self._find("StatefulSet", NAME):
+            return StatefulSet.of(found)
         raise Failure(f"{self.path} has no StatefulSet {NAME}. Pass the cell's manifest with -f")
 
+    def ids(self) -> Ids | None:
+        found = self._find("ConfigMap", IDS)
+        return Ids(found.get("data") or {}) if found else None
+
     def apply(self) -> None:
-        self._kubectl.run("apply", "-f", str(self.path))
+        self._kubectl.apply(str(self.path))
 
     def _find_replicas(self) -> re.Match[bytes]:
-        self._require_file()
+        self.require_file()
         text = self.path.read_bytes()
         found = [line for document in DOCUMENT.finditer(text)
                  if IS_STATEFUL_SET.search(document[0]) and HAS_OUR_NAME.search(document[0])
                  for line in REPLICAS.finditer(text, *document.span())]
         if len(found) != 1:
-            raise Failure(f"can't edit {self.path}: it must have the StatefulSet {NAME}, with "
-                          "`replicas: N` on a line of its own")
+            raise Failure(f"can't tell which line of {self.path} to edit")
         return found[0]
 
-    def needs_edit(self, replicas: int) -> bool:
-        """Raises Failure if `set_replicas` would, so that a command can refuse before it begins."""
-        if int(self._find_replicas()[1]) == replicas:
+    def needs_edit(self, replicas: int, notes: list[str]) -> bool:
+        """Whether to call `set_replicas`. If it is needed but would fail, adds to `notes`."""
+        try:
+            current = self.stateful_set().replicas
+            if current == replicas:
+                return False
+            if int(self._find_replicas()[1]) != current:
+                raise Failure(f"can't tell which line of {self.path} to edit")
+            require_replaceable(self.path)
+        except Failure as failure:
+            notes.append(f"{failure}. Make sure that your manifest has `replicas: {replicas}`.")
             return False
-        require_replaceable(self.path)
         return True
 
     def set_replicas(self, replicas: int) -> None:
+        self._kubectl.before_change()
         line, old = self._find_replicas(), self.path.stat()
         before, after = line.string[:line.start(1)], line.string[line.end(1):]
         with replacing(self.path) as draft:

@@ -132,10 +132,10 @@ class Seat:
             if claim is None or claim.uid != recorded_uid:
                 return
             if not claim.is_terminating:
-                cluster.delete_claim(self.index)
+                cluster.delete_claim(self.index, claim)
             # Kubernetes keeps a claim for as long as a scheduled pod uses it.
-            if pod and pod.is_scheduled and not pod.is_terminating:
-                cluster.delete_pod(self.index)
+            if pod and pod.machine and not pod.is_terminating:
+                cluster.delete_pod(pod)
             raise NotYet(f"{self.name} still uses it" if pod else "it is terminating")
 
         deployment.wait(f"{claim_name(self.index)} to be deleted", delete, STUCK_POD_ADVICE)
@@ -179,7 +179,7 @@ class Seat:
             runs_as_another = view is not None and view.own is not None
             is_backing_off = pod.exit_code is not None and not was_restarted
             if runs_as_another or is_backing_off or self.index not in cluster.claims():
-                cluster.delete_pod(self.index)
+                cluster.delete_pod(pod)
                 was_restarted |= is_backing_off
             raise obstacle
 

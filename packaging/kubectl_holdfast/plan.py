@@ -1,11 +1,14 @@
 """The steps of a command, which are shown, confirmed and then run in order."""
 
+from __future__ import annotations
+
 import functools
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from .console import Failure, say
+from .lease import Lease
 
 
 @dataclass
@@ -46,17 +49,28 @@ def confirm() -> None:
         raise Failure("not confirmed, so nothing was changed. Answer y, or pass --yes")
 
 
-def carry_out(make_plan: Callable[[], Plan], *, dry_run: bool, confirmed: bool) -> None:
-    plan = make_plan()
-    plan.show()
-    if plan.steps and dry_run:
-        say("This is a dry run, so nothing was changed.")
-        return
-    if plan.steps and plan.needs_confirmation and not confirmed:
+def carry_out(make_plan: Callable[[], Plan], lease: Lease | None, *, dry_run: bool,
+              confirmed: bool) -> None:
+    """`lease` is None for a command that doesn't change the cell."""
+    if lease and not dry_run:
+        lease.wait_until_free()  # another command's unfinished work would mislead the plan
+    shown = make_plan()
+    shown.show()
+    if not shown.steps:
+        return shown.run()
+    if dry_run:
+        return say("This is a dry run, so nothing was changed.")
+    if shown.needs_confirmation and not confirmed:
         confirm()
-        # The question may have been open for hours, in which a lost node or a leader came back.
-        shown, plan = plan, make_plan()
+    if lease is None:
+        return shown.run()
+    with lease.held():
+        # Another command may have run meanwhile. The question may also have been open for hours,
+        # in which a lost node or a leader came back.
+        plan = make_plan()
         if (plan.descriptions(), plan.premise) != (shown.descriptions(), shown.premise):
-            raise Failure("the cell has changed since the plan was shown, so it wasn't carried "
-                          "out. Run the command again to see the new plan")
-    plan.run()
+            if not confirmed:
+                raise Failure("the cell has changed since the plan was shown, so it wasn't carried "
+                              "out. Run the command again to see the new plan")
+            plan.show()
+        plan.run()

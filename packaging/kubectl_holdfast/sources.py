@@ -8,12 +8,13 @@ import time
 from pathlib import Path
 from typing import Protocol
 
-from .cluster import DATA_DIR, FIRST_PODS
+from .backup_file import SQLITE_HEADER, summarize
+from .cluster import DATA_DIR, FIRST_PODS, Container
 from .console import Failure, NotYet, say
 from .deployment import Deployment
+from .preflight import require_tls_for_rules
 from .volume import Contents, Unusable, Volume, digest_of
 
-SQLITE_HEADER = b"SQLite format 3\0"
 ELECTION_S = 3.0  # a cell that has only just lost its leader has another by then
 
 
@@ -22,8 +23,11 @@ class Source(Protocol):
     description: str
     identity: str  # a resumed run must have the same
 
-    def check_before_stopping(self, pod_count: int) -> None:
-        """Raises Failure if the running pods show that the command would be a mistake."""
+    def check_before_stopping(self, template: Container, pod_count: int) -> None:
+        """Raises Failure if the command would be a mistake, or couldn't finish."""
+
+    def notes(self, cells: set[str]) -> list[str]:
+        """Describes the source for the plan. The pods now belong to `cells`."""
 
     def choose_stage(self, volumes: list[Volume]) -> int:
         """Checks the source and the free space. Returns the pod that generates the directories."""
@@ -56,9 +60,21 @@ class BackupFile:
         self._size = os.fstat(self._file.fileno()).st_size
         self._digest = digest_of(self._file)
         self.identity = f"sha256:{self._digest}"
+        self._summary = summarize(path)
+        self._is_verified = False
 
-    def check_before_stopping(self, pod_count: int) -> None:
+    def notes(self, cells: set[str]) -> list[str]:
+        summary = self._summary
+        notes = [f"the backup is from cell {summary.cell or '(not recorded)'}, at revision "
+                 f"{summary.revision}, and its age is {summary.age}."]
+        if summary.cell and cells and summary.cell not in cells:
+            notes.append("WARNING: the backup is from another cell than the one that it replaces, "
+                         f"{', '.join(sorted(cells))}.")
+        return notes
+
+    def check_before_stopping(self, template: Container, pod_count: int) -> None:
         deployment = self._deployment
+        require_tls_for_rules(template, self._summary.enforces_rules, self.description)
 
         def check() -> None:
             volumes = []
@@ -79,7 +95,9 @@ class BackupFile:
     def choose_stage(self, volumes: list[Volume]) -> int:
         stage = max(volumes, key=lambda volume: volume.space().free)
         try:
-            stage.inspect("-", self._size, stdin=self._file)
+            if not self._is_verified:
+                stage.inspect("-", self._size, stdin=self._file)
+                self._is_verified = True
         except Unusable as error:
             raise Failure(f"{self.description} can't be restored: {error}") from None
         require_space(volumes, stage, self._size, self._size)
@@ -98,7 +116,10 @@ class Survivor:
     def __init__(self, deployment: Deployment) -> None:
         self._deployment = deployment
 
-    def check_before_stopping(self, pod_count: int) -> None:
+    def notes(self, cells: set[str]) -> list[str]:
+        return []
+
+    def check_before_stopping(self, template: Container, pod_count: int) -> None:
         if not self._deployment.cluster.claims():
             raise Failure("this namespace has no volumes to recover from. Pass the cell's "
                           "--namespace, or use `kubectl holdfast restore`")

@@ -5,8 +5,8 @@ minutes. Each can therefore be repeated. A restore uses these paths on a volume:
 
     restoring.RUN/source       the uploaded backup, on one pod
     restoring.RUN/cell/ID      the directory of each new node, on that pod
-    restoring.RUN/incoming     this pod's copy, until it is verified
-    restoring.RUN/archived     exists once all previous files are in old.RUN
+    restoring.RUN/incoming     this pod's copy, until the swap
+    restoring.RUN/archived     exists once all previous files are in old.RUN, and has their number
     old.RUN                    the previous files, which are kept
 """
 
@@ -82,9 +82,11 @@ cat "$work/cell/digests"
 RECEIVE = """
 rm -rf "$work/incoming"
 mkdir -p "$work/incoming"
-cd "$work/incoming"
-tar -x -f -
-echo "$1" | busybox sha256sum -c >&2
+tar -x -f - -C "$work/incoming"
+"""
+
+VERIFY = """
+(cd "$work/incoming" && echo "$1" | busybox sha256sum -c >&2)
 """
 
 # After `archived` exists, the files at the top can only be those of an incomplete copy.
@@ -97,14 +99,38 @@ for file in *; do
   fi
 done
 [ ! -d "$old" ] || busybox sync "$old" .
-: >"$work/archived"
+[ -e "$work/archived" ] || ls "$old" 2>/dev/null | busybox wc -l >"$work/archived"
+busybox sync "$work/archived" "$work"
 echo "$namespace" >namespace
-busybox sync namespace "$work" .
+busybox sync namespace .
 """
 
 PLACE = """
 for file in "$work"/incoming/*; do busybox sync "$file"; busybox mv "$file" .; done
 busybox sync .
+"""
+
+# The order matters: ARCHIVE, and this script when it is repeated, delete the files at the top for
+# as long as `archived` exists. So no old file may be there before that marker is durably gone.
+MOVE_BACK = """
+rm -rf "$work/incoming"
+if [ -e "$work/archived" ]; then
+  for file in *; do [ ! -f "$file" ] || rm "$file"; done
+  busybox sync .
+  rm "$work/archived"
+fi
+[ ! -d "$work" ] || busybox sync "$work"
+if [ -d "$old" ]; then
+  for file in "$old"/*; do [ ! -f "$file" ] || busybox mv -n "$file" .; done
+  busybox sync "$old" .
+  busybox rmdir "$old"
+fi
+"""
+
+LIST_ARCHIVE = """
+[ ! -e "$work/archived" ] || echo "archived  $(cat "$work/archived")"
+[ ! -d "$work/incoming" ] || echo "incoming  "
+for file in "$old"/*; do [ ! -f "$file" ] || echo "old  ${file##*/}"; done
 """
 
 # A file that doesn't belong to the copy, such as an old WAL, shows up as an additional line.
@@ -156,6 +182,25 @@ class Contents:
     bytes: int
 
 
+@dataclass(frozen=True)
+class Files:
+    """How far a swap, or its reversal, has come on a volume."""
+
+    current: dict[str, str]  # name -> digest, of the files at the top
+    old: set[str]
+    has_incoming: bool
+    is_archived: bool
+    archived_count: int | None  # None: the marker is missing, or 0.8.0 has written it
+
+    @property
+    def is_original(self) -> bool:
+        return not (self.is_archived or self.old or self.has_incoming)
+
+
+def digest_lines(digests: dict[str, str]) -> str:
+    return "\n".join(f"{digest}  {name}" for name, digest in digests.items())
+
+
 class Volume:
     def __init__(self, kubectl: Kubectl, index: int, timeout_s: float, run: str = "") -> None:
         """`run` names the directories of one restore."""
@@ -165,20 +210,15 @@ class Volume:
 
     def _shell(self, script: str, *arguments: str, stdin: IO[bytes] | None = None,
                stdout: IO[bytes] | None = None) -> bytes:
-        """The files must be unbuffered, because kubectl shares their position."""
-        if stdin:
-            stdin.seek(0)
-        if stdout:
-            stdout.seek(0)
-            stdout.truncate()
         prologue = f"cd {DATA_DIR}; work=restoring.$1 old=old.$1 namespace=$2; shift 2"
         done = self._kubectl.exec(self.pod, "sh", "-ec", prologue + script, "sh", self._run,
                                   self._kubectl.namespace, *arguments, stdin=stdin, stdout=stdout,
                                   timeout_s=self._timeout_s + EXEC_ALLOWANCE_S)
         if done.returncode == 0:
-            for line in done.stderr.decode(errors="replace").splitlines():
-                if line.startswith("lockctl: "):  # such as the access rules that come back
-                    say(f"  {line}")
+            for line in done.stderr.splitlines():
+                # Such as the access rules that come back.
+                if note := (find_object(line) or {}).get("note"):
+                    say(f"  lockctl: {note['message']}")
             return done.stdout
         error = find_error(done.stderr)
         if error and done.returncode == EXIT_INVALID:
@@ -186,12 +226,17 @@ class Volume:
         raise ScriptFailed(self.pod, done.returncode,
                            error["message"] if error else one_line(done.stderr))
 
+    def _change(self, script: str, *arguments: str, stdin: IO[bytes] | None = None) -> bytes:
+        self._kubectl.before_change()
+        return self._shell(script, *arguments, stdin=stdin)
+
     # -- with or without a daemon ------------------------------------------------------------------
+
+    def ping(self) -> None:
+        self._kubectl.exec(self.pod, "true", timeout_s=EXEC_ALLOWANCE_S)
 
     def space(self) -> Space:
         lines = [line.split() for line in self._shell(MEASURE).splitlines()]
-        if len(lines) < 2:
-            raise NotYet(f"{self.pod} didn't report its free space")
         free, free_in_memory, *files = (int(count) * int(unit) for count, unit in lines)
         return Space(free, free_in_memory, sum(files))
 
@@ -243,31 +288,49 @@ class Volume:
         return True
 
     def remove_work(self) -> None:
-        self._shell("\nrm -rf restoring.*")
+        self._change("\nrm -rf restoring.*")
 
     def has_generated(self) -> bool:
         return self._shell('\n[ ! -d "$work/cell" ] || echo yes').strip() == b"yes"
 
     def upload(self, backup: IO[bytes], digest: str) -> None:
-        self._shell(IS_IDLE + UPLOAD, digest, stdin=backup)
+        self._change(IS_IDLE + UPLOAD, digest, stdin=backup)
 
     def generate(self, source: str, members: str) -> tuple[str, dict[str, str]]:
         """Creates the new cell, unless it exists. Returns its ID and the digests of ID/FILE."""
-        result, _, digests = self._shell(IS_IDLE + GENERATE, source, members).partition(b"\n")
-        if not digests.endswith(b"\n"):
-            raise NotYet(f"the response from {self.pod} is incomplete")
+        result, _, digests = self._change(IS_IDLE + GENERATE, source, members).partition(b"\n")
         return json.loads(result)["cell"], parse_digests(digests)
 
     def download(self, node_id: int, target: IO[bytes]) -> None:
         self._shell('\ntar -c -f - -C "$work/cell/$1" .', str(node_id), stdout=target)
 
-    def install(self, archive: IO[bytes], digests: dict[str, str]) -> None:
-        """The previous files are moved only after the copy has arrived intact."""
-        lines = "\n".join(f"{digest}  {name}" for name, digest in digests.items())
-        self._shell(IS_IDLE + RECEIVE + f"cd {DATA_DIR}" + ARCHIVE + PLACE, lines, stdin=archive)
+    def receive(self, archive: IO[bytes], digests: dict[str, str]) -> None:
+        self._change(IS_IDLE + RECEIVE + VERIFY, digest_lines(digests), stdin=archive)
+
+    def has_received(self, digests: dict[str, str]) -> bool:
+        script = f"\nif {VERIFY.strip()}; then echo yes; fi"
+        return self._shell(script, digest_lines(digests)).strip() == b"yes"
+
+    def swap(self, digests: dict[str, str]) -> None:
+        """The previous files are moved only if the copy is intact."""
+        self._change(IS_IDLE + VERIFY + ARCHIVE + PLACE, digest_lines(digests))
 
     def archive(self) -> None:
-        self._shell(IS_IDLE + ARCHIVE)
+        self._change(IS_IDLE + ARCHIVE)
+
+    def move_back(self) -> None:
+        self._change(IS_IDLE + MOVE_BACK)
+
+    def files(self) -> Files | None:
+        """None if the pod isn't idle."""
+        if not self.is_idle():
+            return None
+        output = self._shell(IS_IDLE + LIST_ARCHIVE + LIST).decode(errors="replace")
+        rows = [line.partition("  ")[::2] for line in output.splitlines()]
+        count = dict(rows).get("archived")
+        return Files({name: kind for kind, name in rows if len(kind) == DIGEST_LENGTH},
+                     {name for kind, name in rows if kind == "old"}, "incoming" in dict(rows),
+                     count is not None, int(count) if count and count.isdecimal() else None)
 
     def has_exactly(self, digests: dict[str, str]) -> bool:
         record = hashlib.sha256(f"{self._kubectl.namespace}\n".encode()).hexdigest()

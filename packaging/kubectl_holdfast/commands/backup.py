@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
+from ..backup_file import SQLITE_HEADER
 from ..console import Failure, NotYet, say
 from ..deployment import Deployment
 from ..files import replacing, require_replaceable
 from ..plan import Plan
-from ..sources import SQLITE_HEADER
 from ..volume import Volume
 
 
@@ -29,11 +29,12 @@ def save(deployment: Deployment, path: Path) -> None:
         views = [view for view in deployment.cell.views()
                  if view.leader and view.own and not view.own.is_empty]
         if not views:
-            raise NotYet("the cell has no leader")
+            raise NotYet("; ".join(["the cell has no leader that `kubectl exec` reaches",
+                                    *deployment.cell.exec_errors.values()]))
         return [view.pod for view in sorted(views, key=lambda view: view.own == view.leader)]
 
-    members = deployment.settle("a leader", find_members, "See `kubectl holdfast status`.")
-    with replacing(path) as draft, draft.open("r+b", buffering=0) as file:
+    members = deployment.settle_with_leader(find_members)
+    with replacing(path) as draft, draft.open("r+b") as file:
         for index in members:
             try:
                 return Volume(deployment.kubectl, index, deployment.timeout_s).save_backup(file)

@@ -20,7 +20,7 @@ def plan(deployment: Deployment) -> Plan:
         refuse_remains(deployment, has_ids)
 
     wanted = deployment.manifest.stateful_set()
-    founders = (wanted.container.variable("HOLDFASTD_CLUSTER") or "").count("=")
+    founders = wanted.container.founders
     if wanted.replicas != founders:
         raise Failure(f"{deployment.manifest.path} has {wanted.replicas} replicas, but its "
                       f"HOLDFASTD_CLUSTER bootstraps {founders} nodes. Set `replicas: {founders}`, "
@@ -40,10 +40,10 @@ def plan(deployment: Deployment) -> Plan:
 
 def apply(deployment: Deployment) -> None:
     """An earlier run may have failed because of the manifest, and no pod is updated by itself."""
-    stuck = [index for index, pod in deployment.cluster.pods().items() if not pod.is_running]
+    stuck = [pod for pod in deployment.cluster.pods().values() if not pod.is_running]
     deployment.manifest.apply()
-    for index in stuck:
-        deployment.cluster.delete_pod(index)
+    for pod in stuck:
+        deployment.cluster.delete_pod(pod)
 
 
 def refuse_remains(deployment: Deployment, has_ids: bool) -> None:
@@ -58,11 +58,11 @@ def refuse_remains(deployment: Deployment, has_ids: bool) -> None:
 
 
 def plan_for_existing_cell(deployment: Deployment, has_ids: bool) -> Plan:
-    view = deployment.settle(f"a leader of the existing StatefulSet {NAME}",
-                             deployment.cell.leaders_view,
-                             "Nothing was changed, because a new cell could grant locks that are "
-                             "still held. See `kubectl holdfast status`. If the volumes were lost, "
-                             "use `kubectl holdfast restore` or `recover`.")
+    try:
+        view = deployment.require_leader()
+    except Failure as failure:
+        raise Failure(f"the StatefulSet {NAME} exists, and a new cell could grant locks that are "
+                      f"still held, so nothing was changed: {failure}") from None
     steps = Plan(f"Cell {view.cell} is already installed. To apply a changed manifest, use "
                  "`kubectl holdfast update`.", needs_confirmation=False)
     if not has_ids:

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import re
-
 from ..cell import Node, View
-from ..cluster import FIRST_PODS, claim_name, pod_name
+from ..cluster import FIRST_PODS, pod_name
 from ..console import Failure, NotYet
 from ..deployment import Deployment
+from ..diagnosis import evidence_of_loss, scale_up_advice
 from ..membership import Seat
 from ..plan import Plan
 from ..waiting import GaveUp, wait
 
-EXIT_REFUSED_TO_START = 78
 POD_START_S = 30.0
 
 
@@ -20,7 +18,8 @@ def plan(deployment: Deployment, index: int, discard_volume: bool) -> Plan:
     replicas = deployment.cluster.require_stateful_set().replicas
     if index >= replicas:
         raise Failure(f"there is no pod {pod_name(index)}, because the StatefulSet has {replicas} "
-                      "replicas. To resize the cell, use `kubectl holdfast scale`")
+                      "replicas. " + (scale_up_advice(deployment.cluster)
+                                      or "To resize the cell, use `kubectl holdfast scale`"))
     deployment.require_no_restore()
     view = deployment.require_leader()
     seat = Seat(deployment, view, index)
@@ -65,7 +64,7 @@ def why_replace(deployment: Deployment, index: int, member: Node, discard_volume
         # Health comes first: a pod keeps its volume mounted after the claim has become Lost.
         if is_healthy(deployment.cell.leaders_view()):
             return ""
-        if evidence := evidence_of_loss(deployment, index, member):
+        if evidence := evidence_of_loss(deployment.cluster, deployment.cell, index, member.id):
             return evidence
         pod = deployment.cluster.pods().get(index)
         raise NotYet(f"node {member.id} is unreachable, and "
@@ -83,24 +82,3 @@ def why_replace(deployment: Deployment, index: int, member: Node, discard_volume
     if is_healthy(deployment.require_leader()):
         return ""
     return f"node {member.id} is unreachable, and its volume may still have its data"
-
-
-def evidence_of_loss(deployment: Deployment, index: int, member: Node) -> str | None:
-    cluster = deployment.cluster
-    claim, pod = cluster.claims().get(index), cluster.pods().get(index)
-    if claim is None or claim.lacks_volume:
-        return f"the claim {claim_name(index)} " + ("has no volume" if claim else "is gone")
-    # A daemon that was pointed at another directory is empty too, beside an intact volume.
-    if pod is None or not pod.container.uses_volume or pod.container.has_sub_path:
-        return None
-    if pod.is_running:
-        view = deployment.cell.view_from(index)
-        if view and view.own and view.own.is_empty:
-            return f"{pod.name} runs with an empty volume"
-    elif pod.exit_code == EXIT_REFUSED_TO_START:
-        # A daemon that has exited can't be asked, so its last words are the only source.
-        verdict = re.compile(f"the disk of node {member.id} was lost or wiped|"
-                             f"node {member.id} has an empty disk|this node's votes are lost")
-        if any(map(verdict.search, cluster.last_log_lines(pod))):
-            return f"{pod.name} has exited because its data was lost"
-    return None

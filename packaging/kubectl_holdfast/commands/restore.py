@@ -5,47 +5,41 @@ quorum. So all directories are generated once, on one pod's volume, and the jour
 the command has come:
 
     stopping     The pods restart without daemons. No data has changed, so any source may follow.
-    generating   The source and the pod that holds the new directories are fixed.
-    copying      The cell's ID and its files' digests are fixed.
-    starting     Every copy is verified, and the TTL has passed. Daemons may be running, so no
-                 volume is written again: that would make a voter forget its votes.
+    generating   The source is fixed. The new cell is created and copied beside the old files, and
+                 the TTL passes.
+    copying      The swap: the old files move to old.*, and the new ones take their place.
+    starting     Every copy is verified. Daemons may be running, so no volume is written again:
+                 that would make a voter forget its votes.
+
+0.8.0 waits for the TTL at the end of `copying`, so a resumed run waits in that phase too.
 """
 
 from __future__ import annotations
 
-import contextlib
 import secrets
+import shutil
+import tarfile
 import tempfile
 import time
-from collections.abc import Callable
-from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import IO
 
+from .. import preflight
+from ..backup_file import summarize
 from ..cell import View
-from ..cluster import FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, NAME, STUCK_POD_ADVICE, Pod, pod_name
+from ..cluster import (FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, claim_name,
+                       pod_name)
 from ..console import Failure, NotYet, say
-from ..deployment import Deployment
-from ..journal import COPYING, GENERATING, RESTORE, STARTING, STOPPING
+from ..deployment import START_OVER_ADVICE, Deployment
+from ..journal import ABORTED, ABORTING, COPYING, GENERATING, STARTING, STOPPING, Progress
+from ..maintenance import Maintenance
 from ..plan import Plan
 from ..sources import Source
 from ..volume import Volume
-from ..waiting import T
+from ..waiting import GaveUp, wait
+from . import abort
 
 SIZE = FIRST_PODS
-
-
-@dataclass
-class Progress:
-    """The journal's record."""
-
-    command: str
-    source: str  # a backup's digest, or "volumes"
-    run: str  # names the directories on the volumes
-    longest_ttl_s: float
-    applies_manifest: bool
-    phase: str = STOPPING
-    stage: int = 0  # the pod whose volume has the new directories; for `recover`, also the source
-    cell: str = ""
-    digests: dict[str, str] = field(default_factory=dict)  # of NODE-ID/FILE
 
 
 def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
@@ -53,35 +47,45 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
     restore, manifest = Restore(deployment, source, progress), deployment.manifest
     steps = Plan("The new cell is running, and all its locks are free. Restart Go, Node and Java "
                  "clients, and repeat any bans and rule changes that the source lacks.")
+    is_new = progress.applies_manifest and progress.phase == STOPPING
+    stateful_set = manifest.stateful_set() if is_new else deployment.cluster.require_stateful_set()
+    preflight.require_rights(deployment, applies_manifest=is_new,
+                             scales={stateful_set.replicas, restore.pod_count} != {SIZE})
+    views: list[View] = []
+    view = None
     if progress.phase == STOPPING:
-        check_template(deployment, progress)
-        source.check_before_stopping(restore.pod_count)
+        preflight.check_template(deployment, stateful_set, is_new)
         views = list(deployment.cell.views())
-        refuse_external_members(views)
         # Pods that were copied from another namespace see the original cell's leader.
         view = next((view for view in views if view.leader and view.leader.pod is not None), None)
+        if source.command == "restore":  # `recover` refuses a cell that has a leader
+            preflight.require_restartable_pods(deployment, stateful_set.replicas, view is not None)
+        source.check_before_stopping(stateful_set.container, restore.pod_count)
+        preflight.refuse_external_members(views)
         steps.premise = view.cell if view else ""
-        steps.notes += check_old_cell(deployment, progress, view)
+        steps.notes += preflight.check_old_cell(deployment, progress, view)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
-    steps.notes += [f"the claim of {pod_name(index)} is being deleted, so its data will be lost."
-                    for index, claim in deployment.cluster.claims().items() if claim.is_terminating]
-    if not manifest.path.exists():
-        steps.notes.append(f"there is no {manifest.path}. Make sure that your manifest has "
-                           f"`replicas: {SIZE}`.")
-    needs_edit = manifest.path.exists() and manifest.needs_edit(SIZE)
+    steps.notes += source.notes({each.cell for each in views} - {""})
+    steps.notes += deployment.notes_on_deleted_claims()
+    steps.notes += [f"the spare claim {claim_name(index)} needs a pod too, and is kept."
+                    for index in deployment.cluster.claims()
+                    if index >= max(SIZE, stateful_set.replicas)]
+    needs_edit = manifest.needs_edit(SIZE, steps.notes)
 
     if progress.phase != STARTING:
         steps.add(f"set {MAINTENANCE} in {IDS}, and "
-                  + (f"apply {manifest.path}" if progress.applies_manifest else "stop the cell")
-                  + f", so that {restore.pod_count} pods run without daemons", restore.stop)
+                  + (f"apply {manifest.path}" if is_new else "stop the cell")
+                  + f", so that {restore.pod_count} pods run without daemons", restore.stop, view)
         if progress.phase != COPYING:
             steps.add(f"create a new cell of {SIZE} nodes from {source.description}, without "
                       "leases or locks", restore.generate)
-        steps.add(f"move each volume's files to old.*, and copy the new cell to {pod_name(0)} to "
-                  f"{pod_name(SIZE - 1)}", restore.copy)
+        steps.add(f"copy the new cell to {pod_name(0)} to {pod_name(SIZE - 1)}, beside their files",
+                  restore.copy)
         steps.add(f"wait until {progress.longest_ttl_s:g}s have passed since the last daemon "
-                  "stopped, and verify every copy", restore.wait_for_old_leases)
+                  "stopped", restore.wait_for_old_leases)
+        steps.add("move each volume's files to old.*, and put the new ones in their place. After "
+                  "this step, `abort` is impossible", restore.swap)
     if needs_edit:
         steps.add(f"set `replicas: {SIZE}` in {manifest.path}", manifest.set_replicas, SIZE)
     steps.add(f"start {SIZE} pods as nodes 1 to {SIZE}", restore.start)
@@ -91,150 +95,98 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
 
 
 def load_progress(deployment: Deployment, source: Source, longest_ttl_s: float) -> Progress:
-    record = deployment.journal.get(RESTORE)
-    is_absent = deployment.cluster.stateful_set() is None
-    if record is None:
+    cluster, progress = deployment.cluster, deployment.journal.progress()
+    stateful_set, in_maintenance = cluster.stateful_set(), cluster.ids_or_defaults().in_maintenance
+    if progress is None:
         run = time.strftime("%Y%m%d-%H%M%S-", time.gmtime()) + secrets.token_hex(2)
-        return Progress(source.command, source.identity, run, longest_ttl_s, is_absent)
-    progress = Progress(**record)
+        is_stopped = in_maintenance and not any(pod.is_ready for pod in cluster.pods().values())
+        return Progress(source.command, source.identity, run, longest_ttl_s, stateful_set is None,
+                        replicas=stateful_set.replicas if stateful_set else None,
+                        was_in_maintenance=is_stopped)
+    if progress.phase in (ABORTING, ABORTED):
+        raise Failure(deployment.describe_unfinished(progress))
     progress.longest_ttl_s = max(progress.longest_ttl_s, longest_ttl_s)
     if progress.phase == STOPPING:
         progress.command, progress.source = source.command, source.identity
-        progress.applies_manifest |= is_absent
+        progress.applies_manifest |= stateful_set is None
         return progress
-    start_over = f"To start over, run {deployment.journal.discard_command} first"
     if progress.source != source.identity:
-        raise Failure(f"a `kubectl holdfast {progress.command}` from another source "
-                      f"({progress.source}) is unfinished. Run it again. {start_over}")
-    in_maintenance = deployment.cluster.ids_or_defaults().in_maintenance
-    if is_absent or (progress.phase != STARTING and not in_maintenance):
+        raise Failure(f"this is another source than before ({progress.source}), and "
+                      + deployment.describe_unfinished(progress))
+    if stateful_set is None or (progress.phase != STARTING and not in_maintenance):
         raise Failure(f"the unfinished `{progress.command}` can't be resumed, because the "
-                      f"StatefulSet or {MAINTENANCE} was removed meanwhile. {start_over}")
+                      f"StatefulSet or {MAINTENANCE} was removed meanwhile. "
+                      + advice_on_starting_over(progress))
     return progress
 
 
-def check_template(deployment: Deployment, progress: Progress) -> None:
-    stateful_set = (deployment.manifest.stateful_set() if progress.applies_manifest
-                    else deployment.cluster.require_stateful_set())
-    if MAINTENANCE not in stateful_set.container.script or not stateful_set.container.uses_volume:
-        raise Failure(f"the StatefulSet's pods ignore {MAINTENANCE}, or keep their data outside "
-                      "their volumes. First apply the current manifest with `kubectl apply`")
-    advice = "Restore a cell with other names by hand: see Restoring in backup.md"
-    if stateful_set.service != NAME:
-        raise Failure(f"the StatefulSet's Service is {stateful_set.service}, but the new nodes "
-                      f"would look for each other through the Service {NAME}. {advice}")
-    if progress.applies_manifest and (others := deployment.cluster.renamed_pods()):
-        raise Failure(f"the pod {others[0]} has the cell's label, but isn't in the StatefulSet "
-                      f"{NAME}, so it would keep running beside the new cell. {advice}")
+def advice_on_starting_over(progress: Progress) -> str:
+    return ("Run `kubectl holdfast abort`, and then start over."
+            if progress.phase in (STOPPING, GENERATING) else START_OVER_ADVICE)
 
 
-def refuse_external_members(views: list[View]) -> None:
-    """Stopping the pods wouldn't stop a member that runs elsewhere."""
-    for node in (node for view in views if view.cell for node in view.members):
-        if node.is_external:
-            raise Failure(f"node {node.id} has the address {node.address}, which is not a pod's "
-                          "name, so it might keep running beside the new cell. Stop every member "
-                          f"outside the pods, run `kubectl scale statefulset/{NAME} --replicas=0`, "
-                          "and repeat this command once the pods are gone")
-
-
-def check_old_cell(deployment: Deployment, progress: Progress, view: View | None) -> list[str]:
-    """Refuses a TTL that the cell shows to be too short. Returns notes on what will be replaced."""
-    if progress.applies_manifest:
-        return ["this namespace has no cell to stop. If the source's cell still runs elsewhere, "
-                "both cells will grant the same locks."]
-    if view is None:
-        pods = deployment.cluster.pods()
-        states = "; ".join(deployment.cluster.describe(index, pod) for index, pod in pods.items())
-        return [f"the cell has no leader: {states or 'it has no pods'}.",
-                "if a majority of this cell's volumes is intact, start their pods instead, which "
-                "loses no data."]
-    try:
-        leases = deployment.cell.leases(view)
-    except NotYet as error:  # a broken cell must not prevent its own replacement
-        return [f"cell {view.cell} has a leader, but --longest-ttl wasn't checked: {error}"]
-    longest = max((lease for lease in leases if lease["holdCount"]), default=None,
-                  key=lambda lease: int(lease["ttlMs"]))
-    if longest and longest["ttlMs"] > round(progress.longest_ttl_s * 1000):
-        raise Failure(f"lease {longest['lease']} holds a lock with a TTL of "
-                      f"{longest['ttlMs'] / 1000:g}s, so its holder could overlap the next one. "
-                      "Raise --longest-ttl, or stop that holder and close its lease")
-    return [f"cell {view.cell} is working: it has a leader and {len(leases)} leases. Its holders "
-            "will lose their locks, and its keys and rules will be replaced."]
-
-
-class Restore:
+class Restore(Maintenance):
     def __init__(self, deployment: Deployment, source: Source, progress: Progress) -> None:
-        self._deployment, self._cluster = deployment, deployment.cluster
+        super().__init__(deployment, progress.run)
         self._source, self._progress = source, progress
-        # Every claim gets a pod, because any volume may have the newest data or an old node.
-        self.pod_count = max([SIZE, *(index + 1 for index in self._cluster.claims())])
-        self._volumes = [Volume(deployment.kubectl, index, deployment.timeout_s, progress.run)
-                         for index in range(self.pod_count)]
         self._stopped_at = 0.0
 
     def _enter(self, phase: str) -> None:
-        self._progress.phase = phase
-        self._deployment.journal.put(RESTORE, asdict(self._progress))
+        self._deployment.journal.enter(self._progress, phase)
 
-    def _on(self, volume: Volume, goal: str, action: Callable[[], T]) -> T:
-        """Retries `action`, for example while the idle container restarts."""
-        def attempt() -> T:
-            try:
-                return action()
-            except NotYet:
-                pod = self._cluster.pods().get(volume.index)
-                if pod and pod.is_running:
-                    raise
-                raise NotYet(self._cluster.describe(volume.index, pod)) from None
-
-        return self._deployment.wait(f"{volume.pod} to {goal}", attempt)
+    def _require_maintenance(self) -> None:
+        if not self._cluster.ids_or_defaults().in_maintenance:
+            raise Failure(f"somebody has removed {MAINTENANCE} from {IDS}. Pause GitOps. "
+                          + advice_on_starting_over(self._progress))
 
     # -- stopping ----------------------------------------------------------------------------------
 
-    def stop(self) -> None:
+    def stop(self, view: View | None) -> None:
+        """`view` is set if the cell has a leader."""
         self._enter(self._progress.phase)
         # In an empty namespace this comes before the manifest, or the pods would bootstrap a cell.
         self._cluster.change_ids({MAINTENANCE: "true"})
         if self._progress.applies_manifest and self._progress.phase == STOPPING:
             self._deployment.manifest.apply()
-        if self._cluster.require_stateful_set().replicas != self.pod_count:
-            self._cluster.set_replicas(self.pod_count)
+        replicas = self._cluster.require_stateful_set().replicas
         old = {pod.uid for pod in self._cluster.pods().values()}
+        if replicas != self.pod_count:
+            self._cluster.set_replicas(self.pod_count)
+        if view:
+            self._try_pods(view, replicas, old)
+
+        def stop_all() -> None:
+            self.make_idle(range(self.pod_count), old)
+            self._cluster.check_no_pods_from(self.pod_count)
+
         self._deployment.wait(
-            "all pods to run without daemons", lambda: self._make_idle(old),
+            "all pods to run without daemons", stop_all,
             f"{STUCK_POD_ADVICE} If a pod can't start because its volume is lost, delete its claim "
-            f"and the pod. {self._deployment.way_back()}")
+            "and the pod. `kubectl holdfast abort` goes back to the old cell.")
         # A resumed run waits anew, so that it depends on no other machine's clock.
         self._stopped_at = time.monotonic()
 
-    def _make_idle(self, old: set[str]) -> None:
-        """Deletes each pod that has a daemon, and each of the `old` ones that can't tell."""
-        pods, claims, obstacles = self._cluster.pods(), self._cluster.claims(), []
-        for index in sorted({*pods, *range(self.pod_count)}):
-            pod = pods.get(index)
-            if pod is None or pod.is_terminating or index >= self.pod_count:
-                obstacles.append(self._cluster.describe(index, pod))
-                continue
-            # A pod without a claim never starts, and a deleted claim would take its copy along.
-            has_claim = index in claims and not claims[index].is_terminating
-            is_idle = self._is_idle(index, pod)
-            if is_idle and has_claim:
-                old.discard(pod.uid)
-                continue
-            obstacles.append(f"{pod.name} still has its daemon" if is_idle is False
-                             else self._cluster.describe(index, pod))
-            if is_idle is False or not has_claim or pod.uid in old:
-                self._cluster.delete_pod(index)
-        if obstacles:
-            raise NotYet("; ".join(obstacles))
+    def _try_pods(self, view: View, replicas: int, old: set[str]) -> None:
+        """Starts the spare claims' pods, and restarts one follower, while the cell keeps working.
 
-    def _is_idle(self, index: int, pod: Pod) -> bool | None:
-        """None if the pod can't be asked."""
-        with contextlib.suppress(NotYet):
-            if pod.is_running and not pod.is_terminating and index < self.pod_count:
-                return self._volumes[index].is_idle()
-        return None
+        Only a new pod shows whether it can be scheduled, and whether its image and Secrets exist.
+        """
+        pods = self._cluster.pods()
+        followers = [index for index in range(min(replicas, self.pod_count))
+                     if view.leader and index != view.leader.pod]
+        # If a pod is already down, the cell may need all the others.
+        followers.sort(key=lambda index: index in pods and pods[index].is_ready)
+        for indexes, goal, advice in (
+                (range(replicas, self.pod_count), "the pods of the spare claims to run",
+                 "Their volumes may have old nodes, which must be archived. Let these pods run, or "
+                 "delete their claims if you no longer need them."),
+                (followers[:1], "a follower's pod to restart", "The other pods might not either.")):
+            try:
+                wait(goal, lambda: self.make_idle(indexes, old), self._deployment.timeout_s, advice)
+            except GaveUp as error:
+                say("The cell couldn't be started again, so the command is aborted:")
+                abort.plan(self._deployment).run()
+                raise Failure(f"the cell wasn't stopped: {error}") from None
 
     # -- generating --------------------------------------------------------------------------------
 
@@ -243,7 +195,7 @@ class Restore:
         if progress.phase == STOPPING:
             progress.stage = self._choose_stage()
             self._enter(GENERATING)
-        stage = self._volumes[progress.stage]
+        stage = self.volumes[progress.stage]
         members = ",".join(f"{index + 1}={self._deployment.cell.address_of(index)}"
                            for index in range(SIZE))
 
@@ -251,54 +203,90 @@ class Restore:
             return stage.generate("" if stage.has_generated() else self._source.provide(stage),
                                   members)
 
-        progress.cell, progress.digests = self._on(stage, "create the new cell", generate)
-        self._enter(COPYING)
+        progress.cell, progress.digests = self.on(stage, "create the new cell", generate)
+        self._enter(GENERATING)
         say(f"  the new cell is {progress.cell}")
 
     def _choose_stage(self) -> int:
-        for volume in self._volumes:
-            self._on(volume, "delete the drafts of abandoned restores", volume.remove_work)
+        for volume in self.volumes:
+            self.on(volume, "delete the drafts of abandoned restores", volume.remove_work)
         try:
             return self._deployment.wait("the source to be checked",
-                                         lambda: self._source.choose_stage(self._volumes))
+                                         lambda: self._source.choose_stage(self.volumes))
         except Failure as failure:
-            raise Failure(f"{str(failure).rstrip('.')}. {self._deployment.way_back()}") from None
-
-    # -- copying -----------------------------------------------------------------------------------
-
-    def _files_of(self, volume: Volume) -> dict[str, str]:
-        """Empty for a pod that the new cell doesn't include."""
-        prefix = f"{volume.index + 1}/"
-        return {path.removeprefix(prefix): digest
-                for path, digest in self._progress.digests.items() if path.startswith(prefix)}
+            raise Failure(f"{str(failure).rstrip('.')}. The old cell's data is unchanged, and "
+                          "`kubectl holdfast abort` goes back to it.") from None
 
     def copy(self) -> None:
-        for volume in self._volumes:
-            self._on(volume, "have a verified copy", lambda: self._copy_to(volume))
+        def copy(volume: Volume) -> None:
+            files = self._progress.files_of(volume.index)
+            if self._progress.phase != COPYING or not volume.has_exactly(files):
+                self._copy_to(volume, files)
 
-    def _copy_to(self, volume: Volume) -> None:
-        stage, files = self._volumes[self._progress.stage], self._files_of(volume)
-        if volume.has_exactly(files):
+        for volume in self.volumes[:SIZE]:
+            self.on(volume, "have a verified copy", lambda: copy(volume))
+
+    def _copy_to(self, volume: Volume, files: dict[str, str]) -> None:
+        if volume.has_received(files):
             return
-        if not files:
-            volume.archive()
-        elif stage.has_generated():
-            with tempfile.TemporaryFile(buffering=0) as archive:
-                stage.download(volume.index + 1, archive)
-                volume.install(archive, files)
-        else:
-            raise Failure(f"the new cell's files are gone from {stage.pod}. To start over, run "
-                          f"{self._deployment.journal.discard_command}, and restore a backup")
-        if not volume.has_exactly(files):
-            raise NotYet("its files differ from the generated ones")
+        stage = self.volumes[self._progress.stage]
+        if not stage.has_generated():
+            raise Failure(f"the new cell's files are gone from {stage.pod}. Run `kubectl holdfast "
+                          "abort`, and then start over")
+        with tempfile.TemporaryFile() as archive:
+            stage.download(volume.index + 1, archive)
+            if volume.index == 0:
+                self._check_rules(archive)
+            volume.receive(archive, files)
+
+    def _check_rules(self, archive: IO[bytes]) -> None:
+        """For `recover`, the rules are known only once the new cell exists."""
+        container = self._cluster.require_stateful_set().container
+        if container.may_use_tls:
+            return
+        archive.seek(0)
+        try:
+            with tarfile.open(fileobj=archive) as files, tempfile.NamedTemporaryFile() as copy:
+                for file in files:
+                    if Path(file.name).match("state*.db") and (content := files.extractfile(file)):
+                        shutil.copyfileobj(content, copy)
+                copy.flush()
+                enforces_rules = summarize(Path(copy.name)).enforces_rules
+        except tarfile.TarError as error:
+            raise NotYet(f"the new cell's files arrived corrupt: {error}") from None
+        preflight.require_tls_for_rules(container, enforces_rules, "the new cell")
 
     def wait_for_old_leases(self) -> None:
+        say("  to go back to the old cell, press Ctrl-C, and run `kubectl holdfast abort`")
         time.sleep(max(0.0, self._stopped_at + self._progress.longest_ttl_s - time.monotonic()))
-        if not self._cluster.ids_or_defaults().in_maintenance:
-            raise Failure(f"somebody has removed {MAINTENANCE} from {IDS}. Pause GitOps, run "
-                          f"{self._deployment.journal.discard_command}, and start over")
-        self.copy()
+        self._deployment.kubectl.before_change()  # an `abort` may have run while a laptop slept
+        self._require_maintenance()
+        for volume in self.volumes:
+            if not self.on(volume, "respond", volume.is_idle):
+                raise Failure(f"{volume.pod} has started a daemon meanwhile. "
+                              + advice_on_starting_over(self._progress))
+
+    # -- swapping ----------------------------------------------------------------------------------
+
+    def swap(self) -> None:
+        self._enter(COPYING)
+        for volume in self.volumes:
+            self.on(volume, "have only the new files", lambda: self._swap(volume),
+                    "`kubectl holdfast abort` goes back to the old cell.")
+        self._require_maintenance()
         self._enter(STARTING)
+
+    def _swap(self, volume: Volume) -> None:
+        files = self._progress.files_of(volume.index)
+        if volume.has_exactly(files):
+            return
+        if files:
+            self._copy_to(volume, files)  # an interrupted swap has used up part of the copy
+            volume.swap(files)
+        else:
+            volume.archive()
+        if not volume.has_exactly(files):
+            raise NotYet("its files differ from the generated ones")
 
     # -- starting ----------------------------------------------------------------------------------
 
@@ -306,9 +294,7 @@ class Restore:
         deployment, cluster = self._deployment, self._cluster
         ids = cluster.ids_or_defaults()
         if ids.in_maintenance:
-            for index in cluster.pods().keys() & range(self.pod_count):
-                with contextlib.suppress(NotYet):  # the next restore deletes what is left
-                    self._volumes[index].remove_work()
+            self.remove_work()
             if cluster.require_stateful_set().replicas != SIZE:
                 cluster.set_replicas(SIZE)
             deployment.wait("the surplus pods to be deleted",
@@ -322,10 +308,10 @@ class Restore:
 
     def _make_running(self) -> None:
         for index, pod in self._cluster.pods().items():
-            if not pod.is_ready and self._is_idle(index, pod):
-                self._cluster.delete_pod(index)
+            if not pod.is_ready and self.is_idle(index, pod):
+                self._cluster.delete_pod(pod)
         self._cluster.check_ready(range(SIZE))
         cell = self._deployment.cell.leaders_view().cell
         if cell != self._progress.cell:
-            raise Failure(f"the pods run cell {cell} instead of {self._progress.cell}. To start "
-                          f"over, run {self._deployment.journal.discard_command}")
+            raise Failure(f"the pods run cell {cell} instead of {self._progress.cell}. "
+                          + START_OVER_ADVICE)

@@ -13,7 +13,7 @@ def plan(deployment: Deployment, size: int) -> Plan:
     cluster, manifest = deployment.cluster, deployment.manifest
     replicas = cluster.require_stateful_set().replicas
     deployment.require_no_restore()
-    needs_edit = manifest.needs_edit(size)
+    manifest.require_file()
     view = deployment.require_leader()
     end = max(LARGEST_SIZE, *((node.pod or 0) + 1 for node in view.members), replicas)
     seats = [Seat(deployment, view, index) for index in range(end)]
@@ -35,7 +35,7 @@ def plan(deployment: Deployment, size: int) -> Plan:
             seat.plan_leftover_deletion(steps)
     for seat in newcomers:
         seat.plan_addition(steps, seat.member)
-    if needs_edit:
+    if manifest.needs_edit(size, steps.notes):
         steps.add(f"set `replicas: {size}` in {manifest.path}", manifest.set_replicas, size)
     if replicas != size:
         steps.add(f"scale the StatefulSet from {replicas} to {size} pods", cluster.set_replicas,

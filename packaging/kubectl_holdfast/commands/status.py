@@ -9,6 +9,7 @@ from ..cluster import IDS, MAINTENANCE, Ids, Pod, claim_name, pod_name
 from ..console import Failure, print_table, say
 from ..deployment import Deployment
 from ..journal import INSTALL, RESTORE
+from ..lease import LEASE, holder_of
 
 NO_IDS_WARNING = (
     f"the ConfigMap {IDS} assigns no ID, so pods that lose their volumes can bootstrap a second "
@@ -17,6 +18,7 @@ NO_IDS_WARNING = (
 
 def show(deployment: Deployment) -> None:
     cluster = deployment.cluster
+    deployment.journal.load()
     problems = list(unfinished_commands(deployment))
     stateful_set = cluster.stateful_set()
     if stateful_set is None:
@@ -24,6 +26,7 @@ def show(deployment: Deployment) -> None:
         stateful_set = cluster.require_stateful_set()
     replicas, pods, ids = stateful_set.replicas, cluster.pods(), cluster.ids_or_defaults()
     views = {view.pod: view for view in deployment.cell.views()}
+    exec_errors = list(deployment.cell.exec_errors.values())
     best = max((view for view in views.values() if view.cell), default=None, key=lambda view: (
         view.leader is not None, view.leader is not None and view.leader.pod == view.pod))
     members = best.members if best else []
@@ -35,7 +38,7 @@ def show(deployment: Deployment) -> None:
     print_table([("POD", "STATE", "NODE", "VOTES", "ROLE", "ADDRESS"),
                  *rows(replicas, pods, members)])
 
-    if best and voters != replicas:
+    if best and best.leader and voters != replicas:
         problems.append(f"the StatefulSet has {replicas} replicas, but the cell has {voters} "
                         "voters. Use `kubectl holdfast scale`, or `replace` for a single pod")
     if len(cells := {view.cell for view in views.values()} - {""}) > 1:
@@ -45,13 +48,15 @@ def show(deployment: Deployment) -> None:
     if not ids.assigned:
         problems.append(NO_IDS_WARNING)
     problems += pod_problems(deployment, replicas, pods, views)
+    problems += exec_errors
     if best:
         problems += member_problems(best, replicas, ids)
     problems += claim_problems(deployment, replicas, members)
     print_problems(problems)
+    if exec_errors and not views:
+        raise Failure(f"can't tell whether the cell has a leader: {exec_errors[0]}")
     if not best or not best.leader:
-        raise Failure("the cell has no leader. If a majority of the volumes is permanently lost, "
-                      "use `kubectl holdfast recover` or `restore`")
+        raise Failure(f"the cell has no leader. {deployment.advice_without_leader()}")
     if not problems:
         say("The pods and the members agree.")
 
@@ -75,11 +80,11 @@ def rows(replicas: int, pods: dict[int, Pod], members: list[Node]) -> Iterator[t
 
 
 def unfinished_commands(deployment: Deployment) -> Iterator[str]:
+    if lease := deployment.kubectl.get("configmap", LEASE):
+        yield f"{holder_of(lease)} is running, or was killed"
     for key in deployment.journal.keys():
-        record = deployment.journal.get(key) or {}
-        if key == RESTORE:
-            yield (f"`{record['command']}` (in the phase {record['phase']}) is unfinished. Run the "
-                   f"same command again. {deployment.way_back()}")
+        if key == RESTORE and (progress := deployment.journal.progress()):
+            yield deployment.describe_unfinished(progress)
         else:
             what = "`install`" if key == INSTALL else f"a `scale` or `replace` of {key}"
             yield f"{what} is unfinished. Run the same command again"

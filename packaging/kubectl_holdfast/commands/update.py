@@ -5,13 +5,16 @@ import os
 import subprocess
 from pathlib import Path
 
-from ..cluster import claim_name, pod_name
+from ..cluster import IDS, claim_name, pod_name
 from ..console import Failure, say
 from ..deployment import REPEAT_ADVICE, Deployment
+from ..diagnosis import scale_up_advice
 from ..plan import Plan
 from .status import NO_IDS_WARNING
 
 SCRIPT = Path(__file__).resolve().parents[2] / "update-pods.sh"
+# The script prints this line before each deletion, and waits for the response.
+LEASE_QUESTION, LEASE_RESPONSE = "is the lease still held?", b"yes\n"
 
 
 def check_manifest(deployment: Deployment) -> list[str]:
@@ -20,8 +23,10 @@ def check_manifest(deployment: Deployment) -> list[str]:
     live, wanted = deployment.cluster.require_stateful_set(), deployment.manifest.stateful_set()
     if wanted.replicas != live.replicas:
         raise Failure(f"{path} has {wanted.replicas} replicas, but the StatefulSet has "
-                      f"{live.replicas}. Set `replicas: {live.replicas}` in it. To resize the "
-                      "cell, use `kubectl holdfast scale`")
+                      f"{live.replicas}. " + (scale_up_advice(deployment.cluster) or (
+                          f"Set `replicas: {live.replicas}` in it. To resize the cell, use "
+                          "`kubectl holdfast scale`")))
+    check_ids(deployment)
     # The pods keep their settings after somebody has applied a manifest without TLS.
     modes = {live.container.tls} | {pod.container.tls for pod in deployment.cluster.pods().values()}
     if wanted.container.tls == "off" and modes != {"off"}:
@@ -34,6 +39,19 @@ def check_manifest(deployment: Deployment) -> list[str]:
     if old_image != new_image:
         notes.append(f"the image changes from {old_image} to {new_image}.")
     return notes
+
+
+def check_ids(deployment: Deployment) -> None:
+    """`scale`, `replace` and `restore` change holdfast-ids, but not a copy in the manifest."""
+    live, wanted = deployment.cluster.ids_or_defaults(), deployment.manifest.ids()
+    if wanted is None:
+        return
+    if (any(live.node_of(index) != wanted.node_of(index)
+            for index in live.assigned.keys() | wanted.assigned.keys())
+            or (live.assigned and not wanted.assigned) or wanted.in_maintenance):
+        current = ", ".join(f"{key}={value}" for key, value in sorted(live.data.items()))
+        raise Failure(f"the ConfigMap {IDS} in {deployment.manifest.path} differs from the cell's, "
+                      f"which has {current or 'no keys'}. Update that copy, or remove it")
 
 
 def plan(deployment: Deployment) -> Plan:
@@ -56,16 +74,21 @@ def plan(deployment: Deployment) -> Plan:
 
 def run_script(deployment: Deployment) -> None:
     # The script's attempts are at least a second apart.
-    environment = {"ATTEMPTS": str(math.ceil(deployment.timeout_s)), **os.environ}
+    environment = {"ATTEMPTS": str(math.ceil(deployment.timeout_s)), **os.environ,
+                   "HOLDFAST_PLUGIN_HOLDS_LEASE": "1"}
     with subprocess.Popen(["bash", str(SCRIPT), *deployment.kubectl.options], env=environment,
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT) as script:
-        assert script.stdout is not None
+        assert script.stdin and script.stdout
         line = ""
         try:
             for raw in script.stdout:
                 line = raw.decode(errors="replace").rstrip()
-                say(f"  {line}")
+                if line == LEASE_QUESTION:
+                    deployment.kubectl.before_change()
+                    os.write(script.stdin.fileno(), LEASE_RESPONSE)
+                else:
+                    say(f"  {line}")
         except BaseException:
             script.terminate()  # or it would go on deleting pods after an interruption
             raise

@@ -3,12 +3,15 @@
 Each case checks several things, because a cell takes seconds to start.
 """
 
+import re
 import subprocess
 
 import pytest
+import yaml  # type: ignore[import]
 
 from cell import ROOT
 from stand_in_cluster import Claim
+from stand_in_kubectl import Rejected
 from stand_in_operator import MANIFEST, NEEDS, PLUGIN, address_of, operator_fixture  # noqa: F401
 from tools import PYTHON, attempt
 
@@ -103,6 +106,7 @@ def test_replace_survives_an_interruption_after_each_step(operator):
     for option in "", "--discard-volume":
         assert "healthy" in operator.changes_nothing(f"replace holdfast-0 --yes {option}")
     operator.refuses("replace holdfast-3", "no pod holdfast-3")
+    operator.kubectl.has_kuberc = True
     with operator.holder():
         operator.lose_volumes(0)
         empty = operator.uids("claims")[0]
@@ -142,7 +146,8 @@ def test_replace_needs_a_leader_and_evidence_or_discard_volume(operator):
     cluster.kill_machine(2)
     operator.wait_until(lambda: not cluster.is_ready(cluster.pods[0]), "holdfast-0 stays ready")
     operator.refuses("replace holdfast-1 --discard-volume --timeout 1s", "no leader")
-    assert "no leader" in operator.changes_nothing("status", status=1)
+    status = operator.changes_nothing("status", status=1)
+    assert "no leader" in status and "recover" not in status
     cluster.dead_machines.remove(2)
     operator.view()
 
@@ -162,6 +167,87 @@ def test_a_cell_without_ids_and_with_short_names_has_a_pod_replaced(operator):
     assert [each["address"] for each in operator.members()] == [
         "holdfast-0.holdfast:7420", "holdfast-1.holdfast:7420", address_of(2)]
     assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1", "ID_OF_POD_2": "4"}}
+
+
+def test_a_pod_that_has_exited_is_replaced_for_the_stable_code_or_an_older_phrase(operator):
+    operator.deploy(has_ids=False)  # so that an empty pod tries to bootstrap, and exits
+    cluster = operator.cluster
+
+    def exit_and_stay():
+        """Returns the pod's log. A restart would empty it."""
+        def has_exited():
+            if cluster.pods[2].exit_code == 78 and not cluster.pods[2].process:
+                cluster.dead_machines.add(2)
+            return cluster.dead_machines
+
+        cluster.dead_machines.clear()
+        operator.restart(2)
+        operator.wait_until(has_exited, "the pod doesn't exit")
+        return cluster.pods[2].log
+
+    def is_evidence(text):
+        log.write_text(text)
+        process = operator.start_plugin("replace holdfast-2 --dry-run --timeout 1ms")
+        return "has exited because its data was lost" in operator.finish(process)
+
+    def without_words(text):
+        return re.sub(r'(?<=data_lost: )[^"]*', "other words", text)
+
+    # A file that can be put back is not a loss.
+    cluster.kill_machine(2)
+    (operator.volume(2) / "state.db").rename(operator.home / "state.db")
+    log = exit_and_stay()
+    assert not is_evidence(log.read_text())
+    (operator.home / "state.db").rename(operator.volume(2) / "state.db")
+
+    (operator.volume(2) / "log.db").unlink()
+    log = exit_and_stay()
+    assert is_evidence(without_words(log.read_text()))
+    for path in operator.volume(2).iterdir():
+        path.unlink()
+    operator.set_ids(HOLDFASTD_LOG_FORMAT="json")
+    for _ in "refused by a peer", "restarted":
+        log = exit_and_stay()
+        assert is_evidence(without_words(log.read_text()))
+
+    for phrase in ("the disk of node 3 was lost or wiped", "node 3 has an empty disk",
+                   "this node's votes are lost"):
+        assert is_evidence(f'reason="{phrase}"\n')
+    assert not is_evidence('refused a peer reason="the disk of node 1 was lost or wiped"\n')
+
+
+def test_without_evidence_of_a_loss_no_destructive_command_is_advised(operator):
+    operator.deploy()
+    cluster = operator.cluster
+
+    def fail_exec(call):
+        if call.verb == "exec":
+            raise Rejected("Error from server: error dialing backend")
+
+    def last_lines(*commands):
+        outputs = [operator.changes_nothing(f"{command} --yes --timeout 1ms", status=1)
+                   for command in ("status", "scale 5", "install", *commands)]
+        assert not any("recover" in output or "restore" in output for output in outputs)
+        return [output.splitlines()[-1] for output in outputs]
+
+    operator.kubectl.before = fail_exec
+    assert all("dialing backend" in line for line in last_lines("backup cell.hf"))
+    operator.kubectl.before = lambda call: None
+    for replicas in 1, 0:
+        operator.apply(MANIFEST, replicas)
+        operator.wait_until(lambda: len(cluster.pods) == replicas and not any(
+            map(cluster.is_ready, cluster.pods.values())), "the cell keeps its leader")
+        assert all("kubectl scale statefulset/holdfast --replicas=3" in line
+                   for line in last_lines("update", "replace holdfast-1"))
+
+
+def test_a_manifest_that_cannot_be_edited_gets_a_note(operator):
+    operator.deploy()
+    exported = yaml.safe_dump(operator.cluster.stateful_set | {"status": {"replicas": 3}})
+    operator.manifest.write_text(exported)
+    assert "Make sure" not in operator.changes_nothing("scale 3")
+    assert "Make sure that your manifest has `replicas: 5`" in operator.plugin("scale 5 --yes")
+    assert operator.voters() == [1, 2, 3, 4, 5] and operator.manifest.read_text() == exported
 
 
 @pytest.fixture(name="manifest_of_0_7")

@@ -2,26 +2,17 @@
 
 import json
 import os
+import re
 import shutil
 
-from stand_in_operator import NEEDS, address_of, operator_fixture  # noqa: F401
+import yaml  # type: ignore[import]
+
+from stand_in_cluster import Claim
+from stand_in_operator import MANIFEST, NEEDS, address_of, operator_fixture  # noqa: F401
 
 pytestmark = NEEDS
 
 RESTORE = "restore cell.hf --longest-ttl 1s"
-
-
-def runs_script(word):
-    return lambda call: call.verb == "exec" and word in " ".join(call.command)
-
-
-def progress(operator):
-    return json.loads(operator.config_maps().get("holdfast-progress", {}).get("restore", "{}"))
-
-
-def daemons(operator):
-    with operator.cluster.lock:
-        return [pod.index for pod in operator.cluster.pods.values() if pod.has_daemon]
 
 
 def check_restored(operator, stage):
@@ -37,14 +28,14 @@ def test_a_backup_replaces_its_file_only_when_intact_and_is_checked_before_a_res
     operator.cluster.add_small_claim(1, "48m")
     operator.cluster.shared_memory = "4k"  # smaller than any backup
     operator.deploy()
-    backup, kubectl = operator.home / "cell.hf", operator.kubectl
+    backup = operator.home / "cell.hf"
     operator.plugin("backup cell.hf")
     saved = backup.read_bytes()
     assert backup.stat().st_mode & 0o777 == 0o600
     operator.lockctl("key put stage later")
-    kubectl.after = lambda call: runs_script("save")(call) and os.ftruncate(call.stdout, 5000)
-    assert "incomplete" in operator.plugin("backup cell.hf", status=1)
-    kubectl.after = lambda call: None
+    with operator.wrapped_kubectl('[[ $* == *save* ]] || exec plain "$@"\n'
+                                  'plain "$@" | { head -c 100 >/dev/null; cat; }'):
+        assert "incomplete" in operator.plugin("backup cell.hf", status=1)
     assert backup.read_bytes() == saved and not list(operator.home.glob(".cell.hf*"))
     assert not any(list(operator.volume(pod).glob(".backup*")) for pod in range(3))
     operator.refuses("backup missing/cell.hf", "directory is missing")
@@ -76,28 +67,33 @@ def test_restore_survives_an_interruption_after_each_step_and_creates_one_cell(o
     operator.lockctl("key put stage later")
     operator.plugin("backup other.hf")
     old_cell, claims, cells, tampered = operator.view()["cell"], operator.uids("claims"), set(), []
+    secured = operator.manifest.read_text()
+    operator.apply(MANIFEST)
+    operator.refuses(RESTORE, "cell.hf has access rules")
+    operator.apply(secured)
+    assert f"the backup is from cell {old_cell}" in operator.changes_nothing(RESTORE + " --dry-run")
 
     def between():
         for result in operator.cluster.directory.glob("*/restoring.*/cell/result"):
             cells.add(json.loads(result.read_text().splitlines()[0])["cell"])
-        phase = progress(operator).get("phase")
-        assert phase not in ("generating", "copying") or not daemons(operator)
+        phase = operator.progress().get("phase")
+        assert phase not in ("generating", "copying") or not operator.daemons()
         if phase == "generating":
-            operator.refuses("update", "To go back to it")
+            operator.refuses("update", "holdfast abort")
         if phase == "copying" and not tampered and list(operator.volume(0).glob("old.*")):
             tampered.append(next(operator.volume(0).glob("state*.db")))
             tampered[0].write_bytes(b"damaged")
             operator.refuses("restore other.hf --longest-ttl 1s", "another source")
             operator.refuses("recover --longest-ttl 1s", "is unfinished")
             for command in "update", "scale 5", "install":
-                operator.refuses(command, "is unfinished. Run it again. It may already have")
+                operator.refuses(command, "is unfinished, in the phase copying")
             operator.set_ids(MAINTENANCE="")
             operator.refuses(RESTORE, "can't be resumed")
             operator.set_ids(MAINTENANCE="true")
 
     # The record's deletion is the last step. After it, the command would begin a new restore.
     steps = operator.interrupt_after_each_step(RESTORE, between, until=lambda: bool(
-        cells) and not progress(operator))
+        cells) and not operator.progress())
     assert steps >= 15 and tampered
     check_restored(operator, "saved")
     assert cells == {operator.view()["cell"]} != {old_cell}
@@ -123,9 +119,80 @@ def test_a_restore_into_an_empty_namespace_bootstraps_no_cell(operator):
     (operator.home / "cut.hf").write_bytes(saved[:len(saved) // 2])
     assert "can't be restored" in operator.plugin("restore cut.hf --longest-ttl 1s -y", status=1)
     assert not cluster.daemon_events
-    assert not any(list(operator.volume(pod).iterdir()) for pod in range(3))
+    assert not any(list(claim.path.iterdir()) for claim in cluster.claims.values())
     operator.plugin(RESTORE + " --yes")
     check_restored(operator, "saved")
+    assert "WARNING: the backup is from another cell" in operator.changes_nothing(
+        RESTORE + " --dry-run")
+
+
+def test_transfers_are_complete_over_a_link_that_drops_the_end_of_the_output(operator):
+    operator.deploy()
+    for number in range(25):
+        operator.lockctl(f"key put big/{number} {os.urandom(30000).hex()}")
+    operator.lockctl("key put stage saved")
+    operator.lockctl("acquire job --ttl 2s")
+    operator.kubectl.is_slow = True
+    assert " MB from holdfast-" in operator.plugin("backup cell.hf")
+    operator.manifest.write_text(yaml.safe_dump({"items": [
+        operator.cluster.stateful_set | {"status": {"replicas": 3}}]}))
+    revision = json.loads(operator.lockctl("-o json snapshot save /dev/shm/same"))["revision"]
+    output = operator.plugin("restore cell.hf --longest-ttl 2s --yes")
+    check_restored(operator, "saved")
+    assert "Make sure" not in output and "WARNING" not in output
+    assert 0 < int(re.search(r"at revision (\d+), and its age is 0h", output)[1]) <= int(revision)
+
+
+def test_a_working_cell_is_stopped_only_if_its_pods_can_run_again(operator):
+    operator.deploy()
+    operator.lockctl("key put stage saved")
+    operator.plugin("backup cell.hf")
+    cluster, rights, hurried = operator.cluster, operator.kubectl.rights, RESTORE + " --timeout 1s"
+    rights.remove(("delete", "pods"))
+    for command in RESTORE, "recover --longest-ttl 1s":
+        operator.refuses(command, "delete pods")
+    rights |= {("delete", "pods"), ("get", "nodes")}
+    cluster.is_cordoned = True
+    operator.refuses(hurried, "cordoned")
+    cluster.is_cordoned = False
+    cluster.kill_machine(2)
+    operator.refuses(hurried, "`kubectl exec holdfast-2` failed")
+    with cluster.lock:
+        del cluster.pods[2]
+    operator.refuses(hurried, "holdfast-2 is ContainerCreating")
+    cluster.dead_machines.clear()
+    operator.wait_until_ready(3)
+
+    # A spare claim, for whose pod there is no machine.
+    cluster.claims[3] = Claim(cluster.directory)
+    shutil.copy(operator.volume(0) / "log.db", operator.volume(3))
+    claims, pods = operator.uids("claims"), operator.uids("pods")
+    cluster.stateful_set["spec"]["persistentVolumeClaimRetentionPolicy"] = {"whenScaled": "Delete"}
+    operator.refuses(RESTORE, "would delete the spare claim")
+    del cluster.stateful_set["spec"]["persistentVolumeClaimRetentionPolicy"]
+    cluster.dead_machines.add(3)
+    assert "holdfast-3 is" in operator.plugin(hurried + " --yes", status=1).splitlines()[-1]
+    cluster.dead_machines.clear()
+    operator.wait_until_ready(3)
+    assert operator.uids("pods") == pods
+
+    # No new pod starts, as after a typo in the image's name.
+    def break_successor(call):
+        if (call.verb, call.targets[:1]) == ("delete", ["pod"]):
+            cluster.dead_machines.add(int(call.targets[1][-1]))
+
+    operator.kubectl.before = break_successor
+    assert "a follower's pod" in operator.plugin(RESTORE + " --yes --timeout 5s", status=1)
+    assert len(cluster.dead_machines) == 1
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
+    operator.kubectl.before = lambda call: None
+    cluster.dead_machines.clear()
+    operator.wait_until_ready(3)
+
+    operator.kubectl.has_kuberc = True
+    operator.plugin(RESTORE + " --yes")
+    check_restored(operator, "saved")
+    assert operator.uids("claims") == claims and not (operator.volume(3) / "log.db").exists()
 
 
 def test_recover_takes_the_newest_volume_and_waits_for_every_daemon_and_the_ttl(operator):
@@ -140,6 +207,7 @@ def test_recover_takes_the_newest_volume_and_waits_for_every_daemon_and_the_ttl(
     operator.lose_volumes(0, 1, 2)
     operator.wait_until(lambda: not cluster.is_ready(cluster.pods[4]), "holdfast-4 stays ready")
 
+    assert "holdfast recover" in operator.changes_nothing("status", status=1)
     plan = operator.changes_nothing("recover --longest-ttl 1s --dry-run")
     assert "holdfast-4 is NotReady" in plan and "start their pods instead" in plan
     operator.interrupt("recover --longest-ttl 10s", lambda call: "holdfast-4" in call.targets[1:])

@@ -69,6 +69,7 @@ class Cluster:
         self.namespace = NAMESPACES[0]
         self.stateful_set, self.config_maps, self.pods, self.claims = None, {}, {}, {}
         self.dead_machines = set()  # pod indexes; their pods neither run nor finish terminating
+        self.is_cordoned = False  # only shown to the plugin
         self.shared_memory = "64m"
         self.daemon_events = []  # (time, "start" or "stop")
         self.network = Network(*PODS)

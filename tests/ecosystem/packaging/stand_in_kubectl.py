@@ -1,11 +1,12 @@
 """A `kubectl` for stand_in_cluster.py. It rejects any call that it doesn't know, such as --force.
 
 The program only passes its arguments and descriptors to a thread of the test, which is cheap, and
-lets the test act before and after each call.
+lets the test act before and after each call. The caller has only the rights of plugin-role.yaml.
 """
 
 import argparse
 import copy
+import itertools
 import json
 import os
 import pathlib
@@ -14,11 +15,19 @@ import socketserver
 import subprocess
 import sys
 import threading
+import time
 import traceback
+import uuid
 
 import yaml  # type: ignore[import]
 
+from cell import ROOT
+
 CONTEXT = "trial"
+LEASE = "holdfast-lease"
+RESOURCES = {"pvc": "persistentvolumeclaims", "pod": "pods", "configmap": "configmaps",
+             "statefulset": "statefulsets", "node": "nodes"}
+ROLE = yaml.safe_load((ROOT / "packaging/plugin-role.yaml").read_bytes())
 PROGRAM = """#!{python} -IS
 import _socket, os, sys
 server = _socket.socket(_socket.AF_UNIX, _socket.SOCK_SEQPACKET)
@@ -31,6 +40,10 @@ os._exit((server.recv(1) or [1])[0])
 # The templates of update-pods.sh.
 READY = '{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp}'
 JSONPATHS = {
+    "jsonpath={.data.holder}": lambda found: found["data"]["holder"],
+    "jsonpath={.metadata.uid}": lambda found: found["metadata"]["uid"],
+    "jsonpath={.metadata.uid}{.metadata.deletionTimestamp}":
+        lambda found: found["metadata"]["uid"] + found["metadata"].get("deletionTimestamp", ""),
     "jsonpath={.spec.replicas}": lambda found: str(found["spec"]["replicas"]),
     'jsonpath={.status.containerStatuses[?(@.name=="holdfastd")].state.running}':
         lambda pod: "".join(json.dumps(each["state"]["running"])
@@ -47,8 +60,10 @@ for option in "--context", "--namespace", "--replicas", "--tail", "--type", "-c"
     PARSER.add_argument(option)
 PARSER.add_argument("-p", type=json.loads)
 PARSER.add_argument("--wait", choices=["false"])
+PARSER.add_argument("--interactive", choices=["false"])
+PARSER.add_argument("--subresource", choices=["exec", "scale"])
 PARSER.add_argument("--dry-run", choices=["client"])
-for option in "--ignore-not-found", "--minify", "-i":
+for option in "--force-conflicts", "--ignore-not-found", "--minify", "-i":
     PARSER.add_argument(option, action="store_true")
 
 
@@ -65,13 +80,32 @@ class Call:
         self.options, positionals = PARSER.parse_known_args(words[:end])
         assert not any(word.startswith("-") for word in positionals), words
         self.verb, *self.targets = [part for word in positionals for part in word.split("/")]
+        self.body = self.created = None
+        if (self.verb, self.options.f) == ("create", "-"):
+            with open(self.stdin, "rb", closefd=False) as stream:
+                self.body = json.load(stream)
+            self.created = self.body["metadata"]["name"]
 
     @property
     def is_change(self):
+        """Of the cell or its objects. The plugin's lease doesn't count."""
         if self.verb == "exec":
             return "member" in self.command or any(
-                word in " ".join(self.command) for word in ("busybox mv", "cat >", "rm -rf rest"))
-        return self.verb not in ("config", "get", "logs") and not self.options.dry_run
+                word in " ".join(self.command)
+                for word in ("busybox mv", 'cat >"', "tar -x", "rm -rf rest"))
+        return (self.verb not in ("auth", "config", "get", "logs") and not self.options.dry_run
+                and LEASE not in (self.created, *self.targets))
+
+    @property
+    def right(self):
+        """The verb and resource that RBAC would check, or None."""
+        if self.verb in ("auth", "config") or self.options.dry_run:
+            return None
+        fixed = {"apply": ("patch", "statefulsets"), "create": ("create", "configmaps"),
+                 "exec": ("create", "pods/exec"), "logs": ("get", "pods/log"),
+                 "scale": ("patch", "statefulsets/scale")}
+        return fixed.get(self.verb) or (self.verb if self.targets[1:] else "list",
+                                        RESOURCES.get(self.targets[0], self.targets[0]))
 
     def print(self, text, descriptor=None):
         with open(descriptor or self.stdout, "wb", closefd=False) as stream:
@@ -85,6 +119,11 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
         super().__init__(f"\0stand-in-kubectl-{os.getpid()}", None)
         self.cluster, self.calls, self.errors = cluster, [], []
         self.before = self.after = lambda call: None
+        self.rights = {(verb, resource) for rule in ROLE["rules"] for verb in rule["verbs"]
+                       for resource in rule["resources"]}
+        self.has_kuberc = False  # with interactive delete and server-side apply
+        self.is_slow = False  # `exec` then drops what it hasn't delivered when the command exits
+        self._versions = itertools.count(1_000_000)
         (programs / "kubectl").write_text(PROGRAM.format(python=sys.executable,
                                                          address=self.server_address))
         (programs / "kubectl").chmod(0o755)
@@ -115,8 +154,12 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
             if call.verb != "config" and call.options.namespace != self.cluster.namespace:
                 raise Rejected(f"Error from server (Forbidden): {call.options.namespace}")
             self.before(call)
+            if call.right and call.right not in self.rights:
+                raise Rejected(f"Error from server (Forbidden): cannot {' '.join(call.right)}")
             if call.verb == "exec":
                 status = self._exec(call)
+            elif call.verb == "auth":
+                status = self._can_i(call, *call.targets[1:3])
             else:
                 with self.cluster.lock:
                     status, result = 0, getattr(self, "_" + call.verb)(call, *call.targets)
@@ -134,15 +177,30 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
 
     def _exec(self, call):
         process = self.cluster.spawn_in(
-            index_of(call.targets[0]), call.command, stdout=call.stdout, stderr=call.stderr,
+            index_of(call.targets[0]), call.command, stderr=call.stderr,
+            stdout=subprocess.PIPE if self.is_slow else call.stdout,
             stdin=call.stdin if call.options.i else subprocess.DEVNULL)
         if process is None:
             raise Rejected('error: unable to upgrade connection: container not found ("holdfastd")')
+        if process.stdout:
+            with process.stdout, open(call.stdout, "wb", closefd=False) as stream:
+                while block := process.stdout.read1(1 << 16):
+                    time.sleep(0.05)
+                    if process.poll() is not None:
+                        break
+                    stream.write(block)
+                    stream.flush()
         status = process.wait()
         status = status if status >= 0 else 128 - status
         if status:
             call.print(f"command terminated with exit code {status}\n", call.stderr)
         return status
+
+    def _can_i(self, call, verb, resource):
+        subresource = f"/{call.options.subresource}" if call.options.subresource else ""
+        may = (verb, resource + subresource) in self.rights
+        call.print("yes\n" if may else "no\n")
+        return 0 if may else 1
 
     def _config(self, _call, _view):
         return {"current-context": CONTEXT, "contexts": [{"context": {"namespace": "locks"}}]}
@@ -157,15 +215,19 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
         cluster = self.cluster
         if kind == "pods":
             return {"items": [self._pod(pod) for pod in cluster.pods.values()]}
+        claims = {index: {"metadata": metadata(f"data-holdfast-{index}", claim),
+                          "status": {"phase": claim.phase}}
+                  for index, claim in cluster.claims.items()}
+        if kind == "pvc" and name is None:
+            return {"items": list(claims.values())}
         if kind == "pvc":
-            return {"items": [{"metadata": metadata(f"data-holdfast-{index}", claim),
-                               "status": {"phase": claim.phase}}
-                              for index, claim in cluster.claims.items()]}
-        if kind == "pod":
+            found = claims.get(index_of(name))
+        elif kind == "pod":
             found = index_of(name) in cluster.pods and self._pod(cluster.pods[index_of(name)])
         else:
             found = {"statefulset": cluster.stateful_set,
-                     "configmap": cluster.config_maps.get(name)}[kind]
+                     "configmap": cluster.config_maps.get(name),
+                     "node": {"spec": {"unschedulable": cluster.is_cordoned}}}[kind]
         if not found and not call.options.ignore_not_found:
             raise Rejected(f'Error from server (NotFound): {kind} "{name}" not found')
         return copy.deepcopy(found) or None
@@ -185,12 +247,10 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
         if call.options.dry_run:
             call.print("".join(json.dumps(each, indent=2) + "\n" for each in manifest_of(call)))
             return None
-        with open(call.stdin, "rb", closefd=False) as stream:
-            body = json.load(stream)
-        name = call.created = body["metadata"]["name"]
+        name, body = call.created, call.body
         if name in self.cluster.config_maps:
             raise Rejected(f'Error from server (AlreadyExists): configmaps "{name}" already exists')
-        body["metadata"]["resourceVersion"] = str(len(self.calls))
+        body["metadata"] |= {"resourceVersion": str(next(self._versions)), "uid": str(uuid.uuid4())}
         self.cluster.config_maps[name] = body
         return body
 
@@ -200,23 +260,29 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
             raise Rejected("Error from server (Conflict): the object has been modified")
         merged = found["data"] | call.options.p["data"]
         found["data"] = {key: value for key, value in merged.items() if value is not None}
-        found["metadata"]["resourceVersion"] = str(len(self.calls))
+        found["metadata"]["resourceVersion"] = str(next(self._versions))
         return found
 
     def _apply(self, call):
+        if call.options.force_conflicts and not self.has_kuberc:
+            raise Rejected("error: --force-conflicts only works with --server-side")
+        if self.has_kuberc and self.cluster.stateful_set and not call.options.force_conflicts:
+            raise Rejected('error: Apply failed with 1 conflict: conflict with "kubectl-set"')
         (self.cluster.stateful_set,) = (each for each in manifest_of(call)
                                         if each["kind"] == "StatefulSet")
 
     def _scale(self, call, _kind, _name):
         self.cluster.stateful_set["spec"]["replicas"] = int(call.options.replicas)
 
-    def _delete(self, _call, kind, name):
-        if kind == "pod":
+    def _delete(self, call, kind, name):
+        if self.has_kuberc and not call.options.interactive:
+            call.print("deletion is cancelled\n")
+        elif kind == "pod":
             self.cluster.delete_pod(index_of(name))
         elif kind == "pvc":
             self.cluster.claims[index_of(name)].is_deleted = True
         else:
-            del self.cluster.config_maps[name]
+            self.cluster.config_maps.pop(name, None)
 
 
 def index_of(name):
@@ -229,4 +295,6 @@ def metadata(name, resource):
 
 
 def manifest_of(call):
-    return yaml.load_all((call.directory / call.options.f).read_bytes(), yaml.CSafeLoader)
+    documents = yaml.load_all((call.directory / call.options.f).read_bytes(), yaml.CSafeLoader)
+    return [each for document in documents if document
+            for each in document.get("items", [document])]

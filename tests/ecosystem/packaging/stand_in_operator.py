@@ -16,7 +16,7 @@ import yaml  # type: ignore[import]
 
 from cell import ROOT, binary, wait_for
 from stand_in_cluster import Cluster
-from stand_in_kubectl import Kubectl, index_of
+from stand_in_kubectl import LEASE, Kubectl, index_of
 from tools import run
 
 NEEDS = [pytest.mark.needs("capabilities", "mounts", "namespaces", "networks"),
@@ -74,9 +74,9 @@ class Operator:
         assert "Traceback" not in output
         return output
 
-    def start_plugin(self, words):
+    def start_plugin(self, words, **variables):
         return self.start(sys.executable, "-S", installed_plugin(self.home.parents[1]),
-                          f"--timeout={PATIENCE_S}s", *words.split())
+                          f"--timeout={PATIENCE_S}s", *words.split(), **variables)
 
     def plugin(self, words, status=0, answer=""):
         process = self.start_plugin(words)
@@ -95,7 +95,10 @@ class Operator:
         assert because in self.changes_nothing(words + " --yes", status=1).splitlines()[-1]
 
     def interrupt(self, words, is_last):
-        """Kills the plugin after the first call that `is_last`. False if it finished before."""
+        """Kills the plugin after the first call that `is_last`. False if it finished before.
+
+        Its lease is then removed, which saves the next command the wait for its expiry.
+        """
         def after(call):
             if is_last(call):
                 os.killpg(process.pid, signal.SIGKILL)
@@ -104,6 +107,8 @@ class Operator:
         process = self.start_plugin(words + " --yes")
         output = self.finish(process)
         self.kubectl.after = lambda call: None
+        with self.cluster.lock:
+            self.cluster.config_maps.pop(LEASE, None)
         assert process.returncode in (0, -signal.SIGKILL), output
         return process.returncode != 0
 
@@ -114,9 +119,9 @@ class Operator:
         def is_new_change(call):
             with self.cluster.lock:
                 # A pod may be deleted several times, but is then at a different step.
-                data = call.verb == "delete" and self.config_maps()
+                data = call.verb == "delete" and self.config_maps() | {LEASE: None}
             step = repr((call.verb, call.targets, call.command, call.options.replicas, data,
-                         (call.options.p or {}).get("data"), getattr(call, "created", None)))
+                         (call.options.p or {}).get("data"), call.created))
             is_new = call.is_change and step not in seen
             if is_new:
                 seen.add(step)
@@ -127,6 +132,16 @@ class Operator:
             self.cluster.restart_exited_containers()
             between()
         return len(seen)
+
+    @contextlib.contextmanager
+    def wrapped_kubectl(self, script):
+        """Replaces kubectl with a Bash script, in which `plain` is the stand-in."""
+        program = self.home / "kubectl"
+        program.rename(self.home / "plain")
+        program.write_text(f"#!/bin/bash\n{script}\n")
+        program.chmod(0o755)
+        yield
+        (self.home / "plain").replace(program)
 
     def check_claim_deletion(self, call):
         """Every test checks that only the recorded claim of a removed member is deleted."""
@@ -185,6 +200,13 @@ class Operator:
     def config_maps(self):
         with self.cluster.lock:
             return {name: dict(each["data"]) for name, each in self.cluster.config_maps.items()}
+
+    def progress(self):
+        return json.loads(self.config_maps().get("holdfast-progress", {}).get("restore", "{}"))
+
+    def daemons(self):
+        with self.cluster.lock:
+            return [pod.index for pod in self.cluster.pods.values() if pod.has_daemon]
 
     def set_ids(self, **ids):
         with self.cluster.lock:

@@ -31,17 +31,25 @@ def test_each_pod_is_deleted_only_while_the_others_are_ready(operator):
     cluster, ready_at_deletion = operator.cluster, []
 
     def count_ready_pods(call):
-        if call.verb == "delete":
+        if call.verb == "delete" and call.is_change:
             with cluster.lock:
                 ready_at_deletion.append(sum(cluster.is_ready(pod) and not pod.is_deleted
                                              for pod in cluster.pods.values()))
 
-    operator.kubectl.before = count_ready_pods
+    operator.kubectl.before, operator.kubectl.has_kuberc = count_ready_pods, True
     operator.manifest.write_text(with_setting("HOLDFASTD_LOG_FORMAT", "json"))
     with operator.holder():
         assert "replaced all 3 pods" in operator.plugin("update --yes")
     assert ready_at_deletion == [3, 3, 3]
     assert [pod.env["HOLDFASTD_LOG_FORMAT"] for pod in cluster.pods.values()] == ["json"] * 3
+
+
+def test_a_deletion_without_an_effect_fails_the_command(operator):
+    operator.deploy()
+    with operator.wrapped_kubectl('[[ $* == *" delete pod "* ]] || exec plain "$@"'):
+        assert "didn't delete holdfast-2" in operator.plugin("update --yes", status=1)
+        operator.lose_volumes(1)
+        assert "didn't delete it" in operator.plugin("replace holdfast-1 --yes", status=1)
 
 
 def test_no_pod_is_deleted_while_the_cell_cannot_spare_one(operator):
@@ -74,7 +82,7 @@ def test_a_bad_setting_breaks_one_pod_which_the_next_update_replaces_first(opera
     assert deleted[0] == "holdfast-0"
 
 
-def test_update_refuses_a_manifest_that_resizes_the_cell_or_drops_tls_and_a_deleted_claim(operator):
+def test_update_refuses_other_replicas_or_ids_a_manifest_without_tls_and_a_deleted_claim(operator):
     operator.deploy_secured()
     secured = operator.manifest.read_text()
     assert "apply statefulset.yaml" in operator.changes_nothing("update --dry-run")
@@ -87,6 +95,12 @@ def test_update_refuses_a_manifest_that_resizes_the_cell_or_drops_tls_and_a_dele
         operator.refuses("update", "the cell uses TLS")
     operator.apply(MANIFEST)  # the pods still have TLS
     operator.refuses("update", "the cell uses TLS")
+    with_ids = secured + "---\n" + json.dumps({
+        "kind": "ConfigMap", "metadata": {"name": "holdfast-ids"}, "data": {"ID_OF_POD_0": "1"}})
+    operator.manifest.write_text(with_ids)
+    operator.changes_nothing("update --dry-run")
+    operator.set_ids(ID_OF_POD_0="4")
+    operator.refuses("update", "which has ID_OF_POD_0=4")
     operator.manifest.write_text(secured)
     operator.cluster.claims[1].is_deleted = True
     operator.refuses("update", "data-holdfast-1 is being deleted")
