@@ -69,6 +69,18 @@ class Cluster(EngineHost):
         self.create(volume)
         return volume["spec"]["local"]["path"]
 
+    def add_slow_link(self, rate):
+        """Returns the prefix for commands that reach the API server at that rate."""
+        shape = f"root tbf rate {rate} burst 32kb latency 100ms"
+        self.run("sh", "-ec", f"""
+            ip netns add laptop
+            ip link add name uplink up master engine0 type veth peer name eth0 netns laptop
+            ip -n laptop address add {ADDRESS.removesuffix(".1")}.2/24 dev eth0
+            ip -n laptop link set eth0 up
+            tc qdisc add dev uplink {shape}
+            tc -n laptop qdisc add dev eth0 {shape}""")
+        return "nsenter --net=/run/netns/laptop"
+
     def write(self, name, content):
         """Writes a string as it is, and any other value as JSON. Returns the path."""
         path = self.directory / name
@@ -77,22 +89,25 @@ class Cluster(EngineHost):
         return path
 
     def _start_api_server(self):
-        token = secrets.token_hex()
+        # alice has only the rights that a test gives her.
+        tokens = {"test": secrets.token_hex(), "alice": secrets.token_hex()}
+        users = f"{tokens['test']},test,test,system:masters\n{tokens['alice']},alice,alice\n"
         self.run("openssl", "req", "-x509", "-noenc", "-subj", "/CN=kubernetes", "-out", "api.crt",
                  "-keyout", "api.key", "-addext", f"subjectAltName=IP:{ADDRESS}")
         self.write("kubeconfig", {
             "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "users": [{"name": "test", "user": {"token": token}}],
+            "users": [{"name": name, "user": {"token": token}} for name, token in tokens.items()],
             "clusters": [{"name": "test",
                           "cluster": {"server": API, "certificate-authority": "api.crt"}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]})
+            "contexts": [{"name": name, "context": {"cluster": "test", "user": name}}
+                         for name in tokens]})
         self.start("etcd", "--data-dir=/run/etcd")
         self.start("kube-apiserver", "--etcd-servers=http://localhost:2379",
                    f"--advertise-address={ADDRESS}", f"--service-account-issuer={API}",
                    f"--service-cluster-ip-range={SERVICE_NETWORK}",
                    "--service-account-key-file=api.key", "--tls-cert-file=api.crt",
                    "--service-account-signing-key-file=api.key", "--tls-private-key-file=api.key",
-                   "--token-auth-file", self.write("users.csv", f"{token},test,test\n"))
+                   "--authorization-mode=RBAC", "--token-auth-file", self.write("users.csv", users))
 
     def _start_runtime(self, image):
         network = self.write("cni/test.conflist", {

@@ -60,16 +60,20 @@ class Guide:
             script = script.replace(*replacing)
         return self.shell(script)
 
+    def enable_tls(self, replacing=None):
+        self.follow("Enable TLS", replacing=replacing)
+        if self.page == ROOT / PAGE:
+            self.follow("Enable TLS", 1)
+
     def deploy(self):
         if self.has_tls:
-            self.follow("Enable TLS")
+            self.enable_tls()
         assert self.follow("Deploy a cell").endswith("hi\n")
         self.enable_access_rules()
 
     def enable_access_rules(self):
         if self.has_tls:
-            self.shell("ctl acl set admin '' admin; ctl acl set report reports/ use\n"
-                       "ctl acl enable --force")
+            self.shell(block("Enable TLS", 2))
 
     def voters(self):
         members = json.loads(self.shell("ctl -o json members 2>/dev/null"))["members"]
@@ -125,7 +129,7 @@ class Guide:
 
     def lose_volumes(self, *pods):
         before = self.pod_ids()
-        self.cluster.kubectl("delete", "--wait=false", *(
+        self.cluster.kubectl("delete", "--wait=false", "--interactive=false", *(
             f"{kind}holdfast-{pod}" for kind in ("pvc/data-", "pod/") for pod in pods))
         wait_for(lambda: len(self.pod_ids() - before) == len(pods), "no new pods", 180, 1)
 
@@ -136,13 +140,13 @@ class Guide:
         return self.cluster.kubectl("-n", namespace, "logs", "job/now")
 
     @contextlib.contextmanager
-    def holders(self):
+    def holders(self, ttl="10s", must_keep_locks=True):
         """Clients in another namespace, configured like the example, must keep their locks."""
         example = yaml.safe_load((self.directory / "example-cronjob.yaml").read_text())
         spec = example["spec"]["jobTemplate"]["spec"]["template"]["spec"]
         spec["containers"][0]["command"] = ["sh", "-c", "".join(
-            f"(lockctl run reports/{n} -- sh -c 'echo HELD; exec sleep 9999'; echo LOST) & "
-            for n in range(HOLDERS)) + "wait"]
+            f"(lockctl run --ttl {ttl} reports/{n} -- sh -c 'echo HELD; exec sleep 9999'; "
+            "echo LOST) & " for n in range(HOLDERS)) + "wait"]
         self.cluster.create({"apiVersion": "v1", "kind": "Pod", "spec": spec,
                              "metadata": {"name": "holders", "namespace": "apps"}})
 
@@ -152,5 +156,6 @@ class Guide:
 
         wait_for(lambda: output().count("HELD") == HOLDERS, output, 180, 1)
         yield
-        assert "LOST" not in output(), output()
-        assert self.shell("ctl ls").count("reports/") == HOLDERS
+        if must_keep_locks:
+            assert "LOST" not in output(), output()
+            assert self.shell("ctl ls").count("reports/") == HOLDERS

@@ -80,7 +80,8 @@ def dropping(cluster, pod, matches):
 
 
 def check_http(guide, *addresses):
-    url = "--cacert ca.crt --cert report.crt --key report.key https" if guide.has_tls else "http"
+    url = ("--cacert $keys/ca.crt --cert $keys/report.crt --key $keys/report.key https"
+           if guide.has_tls else "http")
     for address in addresses:
         guide.shell("LOCALDOMAIN='locks.svc.cluster.local cluster.local' curl --fail-with-body -sS "
                     f"{url}://{address}/v1/whoami")
@@ -219,7 +220,7 @@ def check_that_mistakes_destroy_nothing(guide):
     guide.check_changes_nothing("kubectl holdfast backup cell.hf -n apps", status=1)
     if guide.has_tls:
         guide.check_changes_nothing(
-            f"mkdir no-ca; cd no-ca; set +e\n{block('Enable TLS')}[ $? != 0 ]")
+            f"keys=~/no-ca; set +e\n{block('Enable TLS')}[ $? != 0 ]")
 
 
 def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
@@ -245,6 +246,107 @@ def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
     guide.follow("Delete the cell")
     guide.follow("Back up the cell", 2, replacing=("cell-Mon.hf", backup.name))
     assert restore(guide) == "saved"
+
+
+PLAIN_ONLY = pytest.mark.parametrize("guide", ["plain"], indirect=True)
+
+
+@PLAIN_ONLY
+def test_100_mb_are_backed_up_fetched_and_restored_over_20_mbit(guide):
+    guide.deploy()
+    guide.shell("kubectl exec holdfast-0 -- sh -ec 'for n in $(busybox seq 1600); do busybox head "
+                "-c 48000 /dev/urandom | busybox base64 -w 0 | lockctl key put big/$n; done' "
+                ">/dev/null; ctl key put stage saved")
+    slow = f'kubectl() {{ {guide.cluster.add_slow_link("20mbit")} kubectl "$@"; }}\n'
+    with guide.holders():
+        assert "MB from holdfast-" in guide.shell(slow + block("Back up the cell"))
+        guide.follow("Back up the cell", 1)
+        guide.run_job("locks", "holdfast-backup")
+        (daily,) = guide.cluster.directory.glob("volumes/*/cell-???.hf")
+        guide.shell(slow + block("Back up the cell", 2).replace("cell-Mon.hf", daily.name)
+                    .replace("cell.hf", "daily.hf"))
+    assert (guide.directory / "daily.hf").read_bytes() == daily.read_bytes()
+    assert (guide.directory / "cell.hf").stat().st_size > 100e6
+
+    guide.shell("ctl key put stage later")
+    assert "MB to holdfast-" in guide.shell(slow + block(RESTORE).replace("1m", f"{TTL_S}s"))
+    assert guide.shell("ctl key get stage").strip() == "saved"
+    assert len(guide.shell("ctl key get big/1600").strip()) == 64000
+
+
+def killed_after(guide, command, pattern):
+    """A script in which the plugin is killed after its first call of kubectl that matches."""
+    wrapper = guide.cluster.write(
+        "killing/kubectl", f'#!/bin/sh\ncase "$*" in {pattern}) {PROGRAMS}/kubectl "$@"; '
+        f'kill -KILL $PPID; exit ;; esac\nexec {PROGRAMS}/kubectl "$@"\n')
+    wrapper.chmod(0o755)
+    return f"PATH={wrapper.parent}:$PATH {command} || [ $? = 137 ]"
+
+
+def test_abort_brings_the_old_cell_back_from_each_phase_before_starting(guide):
+    guide.deploy()
+    guide.shell("ctl key put stage saved")
+    guide.follow("Back up the cell")
+    guide.shell("ctl key put stage latest")
+    command, token = "kubectl holdfast restore cell.hf --longest-ttl 10m", next_token(guide)
+    with guide.holders(ttl="10m"):
+        for phase, pattern in (("stopping", "*'delete pod holdfast-2'*"),
+                               ("generating", "*holdfast-1*'tar -x'*")):
+            guide.shell(killed_after(guide, command, pattern))
+            assert f"in the phase {phase}" in guide.follow("Undo an unfinished restore")
+            assert guide.shell("ctl key get stage").strip() == "latest"
+    # The swap comes only after the TTL, so these holders are meant to lose their locks.
+    guide.shell("kubectl delete pod -n apps holders --now\n"
+                "for lease in $(ctl -o json lease ls | jq -r .lease); do\n"
+                "  ctl lease close $lease --reason test || :\ndone >/dev/null")
+    with guide.holders(must_keep_locks=False):
+        guide.shell(killed_after(guide, command.replace("10m", f"{TTL_S}s"),
+                                 "*holdfast-1*'wc -l'*"))
+        assert "in the phase copying" in guide.follow("Undo an unfinished restore")
+    assert guide.shell("ctl key get stage").strip() == "latest"
+    assert 0 < next_token(guide) - token < 1000  # a restored cell's tokens are far higher
+    guide.check_agreement([1, 2, 3])
+
+
+KUBERC = {"apiVersion": "kubectl.config.k8s.io/v1beta1", "kind": "Preference", "defaults": [
+    {"command": "apply", "options": [{"name": "server-side", "default": "true"}]},
+    {"command": "delete", "options": [{"name": "interactive", "default": "true"}]}]}
+
+
+@PLAIN_ONLY
+def test_every_command_works_with_the_shipped_role_and_the_recommended_kuberc(guide):
+    def plugin(words, status=0):
+        return guide.shell(f"kubectl holdfast {words} -y --context alice -n $ns </dev/null", status)
+
+    guide.cluster.write(".kube/kuberc", KUBERC)
+    assert "Forbidden" in plugin("install", status=1)
+    guide.follow("Running on Kubernetes", 1)
+    plugin("install")
+    assert "cancelled" in guide.shell("kubectl delete pod holdfast-0 </dev/null")
+
+    guide.shell("kubectl set resources statefulset/holdfast --requests cpu=50m")
+    assert "conflict" in guide.shell("kubectl apply -f statefulset.yaml", status=1)
+    before = guide.pod_ids()
+    plugin("update")
+    assert not before & guide.pod_ids()
+    assert '"100m"' in json.dumps(guide.cluster.get("pod", "holdfast-0")["spec"])
+
+    guide.lose_volumes(1)
+    for words in ("replace holdfast-1", "status", "backup cell.hf", "scale 5", "scale 3"):
+        plugin(words)
+    guide.shell("kubectl cordon engine")
+    assert "cordoned" in guide.check_changes_nothing(
+        "kubectl holdfast restore cell.hf --longest-ttl 1s --timeout 1s", status=1)
+    guide.shell("kubectl uncordon engine")
+    plugin("scale 5")
+    guide.shell(killed_after(guide, "kubectl holdfast restore cell.hf --longest-ttl 1s",
+                             "*holdfast-1*'wc -l'*"))
+    plugin("abort")
+    plugin("restore cell.hf --longest-ttl 1s")
+    assert guide.voters() == {pod + 1: address_of(pod) for pod in range(3)}
+    # Now there are two spare claims.
+    plugin("restore cell.hf --longest-ttl 1s")
+    assert len(guide.claim_ids()) == 5
 
 
 def test_a_lost_majority_bootstraps_no_second_cell_and_is_recovered(guide):
@@ -407,8 +509,8 @@ def deploy_with_short_names(guide):
     manifest = file_of_0_6("packaging/statefulset.yaml").replace(":0.6.0", ":0.7.0")
     if guide.has_tls:
         (names,) = re.findall(r"cert node (.*)", file_of_0_6(PAGE))
-        guide.shell(re.sub(r"(?<=cert node ).*", names.replace("default", "locks"),
-                           block("Enable TLS")))
+        (current,) = re.findall(r"cert node (.*)", block("Enable TLS"))
+        guide.enable_tls(replacing=(current, names.replace("default", "locks")))
         manifest = manifest.replace(" #tls ", " ")
     guide.shell(f"kubectl apply -f {guide.cluster.write('old.yaml', manifest)}")
     wait_until_ready(guide, 3)
