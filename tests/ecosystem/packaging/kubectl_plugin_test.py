@@ -206,9 +206,8 @@ def test_a_pod_that_has_exited_is_replaced_for_the_stable_code_or_an_older_phras
     for path in operator.volume(2).iterdir():
         path.unlink()
     operator.set_ids(HOLDFASTD_LOG_FORMAT="json")
-    for _ in "refused by a peer", "restarted":
-        log = exit_and_stay()
-        assert is_evidence(without_words(log.read_text()))
+    log = exit_and_stay()
+    assert is_evidence(without_words(log.read_text()))
 
     for phrase in ("the disk of node 3 was lost or wiped", "node 3 has an empty disk",
                    "this node's votes are lost"):

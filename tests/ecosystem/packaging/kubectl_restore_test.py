@@ -159,7 +159,7 @@ def test_a_working_cell_is_stopped_only_if_its_pods_can_run_again(operator):
     operator.refuses(hurried, "`kubectl exec holdfast-2` failed")
     with cluster.lock:
         del cluster.pods[2]
-    operator.refuses(hurried, "holdfast-2 is ContainerCreating")
+    operator.refuses(hurried, "holdfast-2 is Pending")
     cluster.dead_machines.clear()
     operator.wait_until_ready(3)
 

@@ -28,11 +28,13 @@ TEST_CASE("paxos: a wiped voter is refused, ends, and remembers that it may neve
   SUBCASE("somebody gave it the cell's record again") {
     log.config.members[2].incarnation.value = 9999;
     cell.restart(3);
+    CHECK(log.disk_lost.starts_with("data_lost: "));
     CHECK(contains(log.disk_lost, "member replace"));
     cell.node(3).replica.reset();
     cell.start(3);
   }
   REQUIRE(cell.node(3).fatal);
+  CHECK(cell.node(3).fatal->starts_with("data_lost: "));
   CHECK(contains(*cell.node(3).fatal, "lost or wiped"));
   CHECK(contains(*cell.node(3).fatal, "must never vote again"));
   CHECK(contains(*cell.node(3).fatal, "member replace"));
