@@ -12,6 +12,7 @@ daemon_sources += files(
   'reader.cc',
   'record_calls.cc',
   'relay.cc',
+  'relay_timeouts.cc',
   'status_queue.cc',
   'told_commands.cc',
 )

@@ -18,6 +18,7 @@
 #include "daemon/services/calls.h"
 #include "daemon/services/finding_log.h"
 #include "daemon/services/node_bans.h"
+#include "daemon/services/relay_timeouts.h"
 #include "daemon/services/status_queue.h"
 #include "lockcore/base/principal.h"
 #include "lockcore/node/node.h"
@@ -88,6 +89,7 @@ class NodeAccess : public NodeView {
   AuditTrail& audit_trail() { return audit_trail_; }
   NodeBans& node_bans() { return node_bans_; }
   FindingLog& finding_log() { return finding_log_; }
+  RelayTimeouts& relay_timeouts() { return relay_timeouts_; }
   std::vector<std::shared_ptr<rpc::ConnectionHandle>>& admins_above_limit() { return admins_; }
 
   // The receiving end of the peers' links.
@@ -135,6 +137,7 @@ class NodeAccess : public NodeView {
   AuditTrail audit_trail_;
   NodeBans node_bans_;
   FindingLog finding_log_;
+  RelayTimeouts relay_timeouts_;
   std::vector<std::shared_ptr<rpc::ConnectionHandle>> admins_;
   const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
   const std::shared_ptr<const bool> alive_ = is_alive_;

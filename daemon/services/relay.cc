@@ -12,7 +12,6 @@
 
 #include "daemon/gate/gate.h"
 #include "rpc/limits.h"
-#include "rpc/net/socket.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/proof_convert.h"
 
@@ -61,7 +60,7 @@ class DropWatch final : public capnp::MembranePolicy, public kj::Refcounted {
 
 void Relay::Upstream::close() {
   opening.cancel("the client has requested a new relay connection");
-  limits_silence = nullptr;
+  managed_timeout = nullptr;
   client = nullptr;
   place = nullptr;
 }
@@ -152,7 +151,8 @@ kj::Promise<void> Relay::open(Upstream& upstream, kj::Promise<kj::Own<rpc::Buffe
         }
         upstream.client = kj::heap<rpc::Client>(kj::mv(stream));
         if (!connection_->replaces_silent_relays()) {
-          upstream.limits_silence = limit_silence(upstream).eagerlyEvaluate(nullptr);
+          const int fd = KJ_ASSERT_NONNULL(upstream.client->stream().getFd());
+          upstream.managed_timeout = access_.relay_timeouts().manage(access_, upstream.member, fd);
         }
         return enter(upstream, context);
       })
@@ -163,29 +163,6 @@ kj::Promise<void> Relay::open(Upstream& upstream, kj::Promise<kj::Own<rpc::Buffe
         results.setKeepsEarlier(true);
         upstream.closes_when_broken = upstream.close_after(upstream.client->on_disconnect());
       });
-}
-
-// G11: keeps adjusting the TCP timeout of a relay connection. All retries of an HTTP client use
-// this connection, so TCP must close it if a firewall silently drops its packets. But if the member
-// is only distant or paused, reconnecting would waste time. So the timeout is kept longer than the
-// age of the last peer query that the member responded to.
-kj::Promise<void> Relay::limit_silence(Upstream& upstream) {
-  constexpr int kUpdateEveryMs = 500;
-  constexpr int kJitterMs = 1'000;
-  constexpr int kMarginMs = rpc::kPeerKeepaliveIdleS * 1'000 + kUpdateEveryMs + kJitterMs;
-
-  const base::Duration lag =
-      rpc::boottime_now() - access_.node().replica().echoed_by(upstream.member);
-  const auto timeout_ms = std::clamp<int64_t>(lag.ms_floor() + kMarginMs, rpc::kPeerUserTimeoutMs,
-                                              rpc::kClientUserTimeoutMs);
-  rpc::set_patience(KJ_ASSERT_NONNULL(upstream.client->stream().getFd()), rpc::kPeerKeepaliveIdleS,
-                    rpc::kPeerKeepaliveIntervalS, static_cast<int>(timeout_ms));
-
-  auto due = access_.gate()->timer().afterDelay(kUpdateEveryMs * kj::MILLISECONDS);
-  return due.then([this, &upstream, alive = access_.alive()]() -> kj::Promise<void> {
-    if (!*alive) return kj::READY_NOW;
-    return limit_silence(upstream);
-  });
 }
 
 kj::Promise<void> Relay::enter(Upstream& upstream, Context context) {

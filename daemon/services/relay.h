@@ -46,13 +46,12 @@ class Relay {
     kj::Canceler opening;
     kj::Promise<void> closes_when_dropped = nullptr;
     kj::Promise<void> closes_when_broken = nullptr;
-    kj::Promise<void> limits_silence = nullptr;
+    std::shared_ptr<void> managed_timeout;  // from RelayTimeouts; destroyed before `client`
   };
 
   std::shared_ptr<void> find_place(base::NodeId member);
   kj::Promise<void> open(Upstream& upstream, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
                          Context context);
-  kj::Promise<void> limit_silence(Upstream& upstream);
   kj::Promise<void> enter(Upstream& upstream, Context context);
 
   NodeAccess& access_;

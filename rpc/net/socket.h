@@ -12,4 +12,7 @@ kj::Exception socket_error(kj::StringPtr doing, int error);
 // sent, after a few unanswered probes if nothing is under way. Does nothing for a unix socket.
 void set_patience(int fd, int idle_s, int interval_s, int user_timeout_ms);
 
+// Changes only the user timeout of a TCP socket.
+void set_user_timeout(int fd, int user_timeout_ms);
+
 }  // namespace holdfast::rpc
