@@ -91,6 +91,9 @@ class Connections {
    */
   send(target, { method, path, body }) {
     const { endpoint, address } = target;
+    // Serializing can throw, as for a BigInt. Do it first: a request that nobody waits for would
+    // later fail with an unhandled rejection, which terminates the process.
+    const text = typeof body === "object" ? JSON.stringify(body) : body;
     const sent = now();
     const request = (endpoint.hasTls ? https : http).request({
       ...endpoint.requestOptions(address, path),
@@ -119,7 +122,7 @@ class Connections {
       isBatch: false, users: 1,
     };
     this.attempts.add(attempt);
-    request.end(typeof body === "object" ? JSON.stringify(body) : body);
+    request.end(text);
     return attempt;
   }
 
