@@ -9,6 +9,7 @@ const { makeDisposable } = require("./dispose.js");
 const { leader, observe } = require("./election.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
 const { Grant, releaseAfterWork } = require("./grant.js");
+const { quoted } = require("./message.js");
 const {
   checkOptions, readCampaignOptions, readConfig, readLockOptions, readSignal,
 } = require("./options.js");
@@ -125,7 +126,7 @@ class Client {
   async _lockOrThrow(name, call) {
     const grant = await this._lock(call);
     if (grant) return grant;
-    const message = `the lock ${JSON.stringify(name)} is still taken after ${call.timeoutMs} ms`;
+    const message = `the lock ${quoted(name)} is still taken after ${call.timeoutMs} ms`;
     throw new HoldfastError({ code: "timeout", message });
   }
 

@@ -6,6 +6,7 @@ const { isIP } = require("node:net");
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { invalid } = require("./errors.js");
+const { quoted } = require("./message.js");
 
 const HEADERS = { "Content-Type": "application/json" };
 // Asks the node to wait up to 30 s for a slow leader, instead of the default 3 s. The long wait
@@ -54,7 +55,7 @@ function urlOf(text, hasTls) {
   } catch {
     // The error below is more helpful than that of new URL().
   }
-  throw invalid(`the endpoint ${JSON.stringify(text)} must be HOST:PORT, a URL or unix:PATH`);
+  throw invalid(`the endpoint ${quoted(text)} must be HOST:PORT, a URL or unix:PATH`);
 }
 
 class Endpoint {

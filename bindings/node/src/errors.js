@@ -1,6 +1,8 @@
 // HoldfastError, and helpers that create and test it.
 "use strict";
 
+const { quoted } = require("./message.js");
+
 /**
  * Avoids `instanceof`, which fails under Jest for Node's own errors: they come from another realm.
  * @param {unknown} value
@@ -65,7 +67,7 @@ function rewordLoss(message, error) {
  * @param {string} lock
  * @param {Error} error
  */
-const nameLoss = (lock, error) => rewordLoss(`lost lock ${JSON.stringify(lock)}`, error);
+const nameLoss = (lock, error) => rewordLoss(`lost lock ${quoted(lock)}`, error);
 
 /**
  * Rewords a `leaseLost` error for a session that was lost while it acquired the lock.
@@ -73,7 +75,7 @@ const nameLoss = (lock, error) => rewordLoss(`lost lock ${JSON.stringify(lock)}`
  * @param {Error} error
  */
 const nameFailedAcquire = (lock, error) =>
-  rewordLoss(`can't acquire lock ${JSON.stringify(lock)} because the session was lost`, error);
+  rewordLoss(`can't acquire lock ${quoted(lock)} because the session was lost`, error);
 
 module.exports = {
   HoldfastError, closed, hasCode, invalid, lost, nameFailedAcquire, nameLoss, unavailable,

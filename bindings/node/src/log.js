@@ -3,6 +3,7 @@
 
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
+const { quoted } = require("./message.js");
 
 const WINDOW_MS = 10000;
 const MAX_LOSSES = 10;
@@ -11,7 +12,7 @@ const MAX_NAMED_LOCKS = 3;
 /** @param {string[]} locks */
 function describeRisk(locks) {
   if (locks.length === 0) return "";
-  const named = locks.slice(0, MAX_NAMED_LOCKS).map((lock) => JSON.stringify(lock)).join(", ");
+  const named = locks.slice(0, MAX_NAMED_LOCKS).map(quoted).join(", ");
   if (locks.length === 1) return `lock ${named} is at risk: `;
   const more = locks.length - MAX_NAMED_LOCKS;
   return `locks ${named}${more > 0 ? ` and ${more} more` : ""} are at risk: `;
@@ -70,7 +71,7 @@ class Log {
    * @param {string} causes
    */
   unanswered(election, ms, causes) {
-    this.warn(`the observer of ${JSON.stringify(election)} has had no response for ` +
+    this.warn(`the observer of ${quoted(election)} has had no response for ` +
       `${ms / 1000} s${causes && `: ${causes}`}`);
   }
 
@@ -84,7 +85,7 @@ class Log {
       this._window.unref();
     }
     if (++this._losses > MAX_LOSSES) return;
-    this.warn(`lost the lock ${JSON.stringify(lock)} (token ${token}): ${cause.message}`);
+    this.warn(`lost the lock ${quoted(lock)} (token ${token}): ${cause.message}`);
   }
 
   flush() {

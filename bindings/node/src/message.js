@@ -1,5 +1,7 @@
-// Prepares text from nodes and proxies for error messages.
+// Prepares text from nodes, proxies and the application for messages.
 "use strict";
+
+const { inspect } = require("node:util");
 
 // Nodes before 0.8.0 give this advice, although this client has no flags and reads no such file.
 const LOCKCTL_ADVICE = "(--cacert, --cert and --key, or client.toml)";
@@ -29,10 +31,16 @@ function escaped(character) {
 const printable = (text) => text.replace(UNPRINTABLE, escaped);
 
 /**
+ * Quotes a name for a message. It never throws, even if the name is not a string.
+ * @param {unknown} name
+ */
+const quoted = (name) => printable(typeof name === "string" ? JSON.stringify(name) : inspect(name));
+
+/**
  * Adapts a node's error message to the users of this client.
  * @param {unknown} text
  */
 const nodeMessage = (text = "") =>
   printable(String(text).replace(RETRY_ADVICE, "").replace(LOCKCTL_ADVICE, TLS_ADVICE));
 
-module.exports = { nodeMessage, printable };
+module.exports = { nodeMessage, printable, quoted };

@@ -3,6 +3,7 @@
 
 const { invalid } = require("./errors.js");
 const { Log } = require("./log.js");
+const { quoted } = require("./message.js");
 
 const DEFAULT_TTL_MS = 10000;
 const LONGEST_HOLD_MS = 365 * 86400000;
@@ -22,7 +23,7 @@ function readKeys(given, keys) {
   const unknown = [];
   for (const spelled of Object.keys(given)) {
     const key = keys.find((each) => each.toLowerCase() === spelled.toLowerCase());
-    if (!key) unknown.push(`there is no option ${JSON.stringify(spelled)}: see index.d.ts`);
+    if (!key) unknown.push(`there is no option ${quoted(spelled)}: see index.d.ts`);
     else if (known[key] === undefined) known[key] = given[spelled];
   }
   return { known, unknown };
@@ -52,7 +53,7 @@ function readConfig(given) {
   const [named = ""] = /(?<=^cell:)[0-9a-f]{16}$/.exec(String(items[0]).toLowerCase()) || [];
   const wrong = items.find((item) => !named || item.toLowerCase() !== `cell:${named}`);
   if (wrong) {
-    throw invalid(`${JSON.stringify(wrong)}: the endpoints may name one cell only, ` +
+    throw invalid(`${quoted(wrong)}: the endpoints may name one cell only, ` +
       "as cell:ID with 16 hex digits");
   }
   const texts = words.filter((word) => !items.includes(word));

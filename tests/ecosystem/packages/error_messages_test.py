@@ -122,6 +122,15 @@ def test_a_loss_to_another_cell_quotes_its_message_without_json(start, api, gate
             assert api.get("status").ok()["cell"] in message and "{" not in message, message
 
 
+def test_invisible_characters_in_a_name_are_escaped(start, api):
+    client = start(api.address, PRINTS)
+    grant = client.hold("a\u202eb\u200bc\U000e0041ü", max_hold=1)
+    grant.lost.result(60)
+    wait_for(lambda: client.logged, "the loss is logged", 60)
+    for message in grant.release().reply().text, client.logged[-1]:
+        assert r'"a\u202eb\u200bc\U000e0041ü"' in message
+
+
 def test_a_nodes_message_becomes_one_printable_line_for_this_clients_users(start, gateways, name):
     """The first three are worded as by a node of 0.7.0. Later nodes escape their messages."""
     gateway = gateways[0]

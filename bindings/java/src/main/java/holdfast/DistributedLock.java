@@ -148,7 +148,7 @@ public final class DistributedLock implements Lock {
     LocalLocks.Entry local = locals.owned(name);
     if (local == null) {
       throw new IllegalMonitorStateException(
-          "this thread doesn't own the lock " + Json.write(name));
+          "this thread doesn't own the lock " + Messages.quoted(name));
     }
     return local;
   }
@@ -213,7 +213,7 @@ public final class DistributedLock implements Lock {
           || !HoldfastException.hasCode(error.getCause(), "unavailable")) {
         throw error;
       }
-      log.warn("tryLock of " + Json.write(name) + " timed out: " + error.getMessage());
+      log.warn("tryLock of " + Messages.quoted(name) + " timed out: " + error.getMessage());
       return null;
     }
   }

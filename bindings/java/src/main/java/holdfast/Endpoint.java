@@ -58,8 +58,8 @@ final class Endpoint {
     String host = uri.getHost();
     if (!scheme.matches("https?") || host == null || host.matches("\\d+")
         || uri.getAuthority().endsWith(":") || port == 0 || port > 65_535) {
-      throw new IllegalArgumentException("the endpoint \"" + text + "\" must be HOST:PORT or an"
-          + " HTTP URL, with no underscore in the host name");
+      throw new IllegalArgumentException("the endpoint " + Messages.quoted(text)
+          + " must be HOST:PORT or an HTTP URL, with no underscore in the host name");
     }
     isName = !host.matches("\\[.*|[\\d.]+");
     tlsName = isName && usesTls() ? host.replaceFirst("\\.$", "") : "";
@@ -82,7 +82,8 @@ final class Endpoint {
     for (String item : items) {
       if (!item.matches("cell:\\p{XDigit}{16}") || !item.equalsIgnoreCase(items.get(0))) {
         throw new IllegalArgumentException(
-            item + ": the endpoints may name one cell only, as cell:ID with 16 hex digits");
+            Messages.printable(item)
+                + ": the endpoints may name one cell only, as cell:ID with 16 hex digits");
       }
     }
     texts.removeAll(items);

@@ -52,7 +52,8 @@ public final class Holdfast implements AutoCloseable {
     try {
       return Loop.await(result).stream().map(Hold::token).findFirst();
     } catch (LockLostException loss) {
-      String message = "can't acquire lock " + Json.write(name) + " because the session was lost";
+      String message =
+          "can't acquire lock " + Messages.quoted(name) + " because the session was lost";
       throw new Refused(new HoldfastException(loss.code, message, loss.getCause()));
     } catch (HoldfastException error) {
       throw new Refused(error);

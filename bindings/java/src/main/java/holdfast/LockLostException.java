@@ -13,7 +13,7 @@ public final class LockLostException extends HoldfastException {
   }
 
   LockLostException(String lock, Throwable cause) {
-    super("leaseLost", "lost lock " + Json.write(lock), cause);
+    super("leaseLost", "lost lock " + Messages.quoted(lock), cause);
     reason = cause;
   }
 }

@@ -58,17 +58,17 @@ final class Log {
 
   private static String describeRisk(List<String> locks) {
     if (locks.size() <= 1) {
-      return locks.isEmpty() ? "" : "lock " + Json.write(locks.get(0)) + " is at risk: ";
+      return locks.isEmpty() ? "" : "lock " + Messages.quoted(locks.get(0)) + " is at risk: ";
     }
-    List<String> named = locks.stream().limit(MAX_NAMED_LOCKS).map(Json::write).toList();
+    List<String> named = locks.stream().limit(MAX_NAMED_LOCKS).map(Messages::quoted).toList();
     int more = locks.size() - named.size();
     return "locks " + String.join(", ", named) + (more > 0 ? " and " + more + " more" : "")
         + " are at risk: ";
   }
 
   void unanswered(String election, long ms, String causes) {
-    enqueue("the observer of " + Json.write(election) + " has had no response for " + ms / 1000
-        + " s" + (causes.isEmpty() ? "" : ": " + causes));
+    enqueue("the observer of " + Messages.quoted(election) + " has had no response for "
+        + ms / 1000 + " s" + (causes.isEmpty() ? "" : ": " + causes));
   }
 
   void lost(Answer.Hold hold, Throwable cause) {
@@ -76,7 +76,7 @@ final class Log {
       window = Loop.after(WINDOW_MS, this::endWindow);
     }
     if (losses <= LOSSES_IN_A_WINDOW) {
-      enqueue("lost the lock " + Json.write(hold.lock()) + " (token " + hold.token() + "): "
+      enqueue("lost the lock " + Messages.quoted(hold.lock()) + " (token " + hold.token() + "): "
           + HoldfastException.describe(cause));
     }
   }

@@ -13,7 +13,7 @@ final class LostLockWatch {
     /** Virtual threads have no name by default, and their toString() takes a mutex. */
     @SuppressWarnings("deprecation") // threadId() requires Java 19
     String describeThread() {
-      return threadName.isEmpty() ? "#" + thread.getId() : Json.write(threadName);
+      return threadName.isEmpty() ? "#" + thread.getId() : Messages.quoted(threadName);
     }
   }
 
@@ -51,9 +51,10 @@ final class LostLockWatch {
     if (owner != null && waiters.get() > 0 && !owner.grant.held()
         && unreported.compareAndSet(owner, null)) {
       // Log asynchronously, because a slow logger must not delay tryLock().
-      Loop.MAIN.execute(() -> log.enqueue("lock " + Json.write(owner.lock) + " was lost, but other"
-          + " threads can't acquire it until its owner, thread " + owner.describeThread()
-          + ", calls unlock()" + (owner.thread.isAlive() ? "" : "; that thread has terminated")));
+      Loop.MAIN.execute(() -> log.enqueue("lock " + Messages.quoted(owner.lock)
+          + " was lost, but other threads can't acquire it until its owner, thread "
+          + owner.describeThread() + ", calls unlock()"
+          + (owner.thread.isAlive() ? "" : "; that thread has terminated")));
     }
   }
 }

@@ -2,7 +2,7 @@ package holdfast;
 
 import java.util.regex.Pattern;
 
-/** Prepares text from nodes and proxies for error messages. */
+/** Prepares text from nodes, proxies and the application for messages. */
 final class Messages {
   // Nodes before 0.8.0 give this advice, although this client has no flags and reads no such file.
   private static final String LOCKCTL_ADVICE = "(--cacert, --cert and --key, or client.toml)";
@@ -18,6 +18,11 @@ final class Messages {
   static String ofNode(String text) {
     String shortened = RETRY_ADVICE.matcher(text).replaceFirst("");
     return printable(shortened.replace(LOCKCTL_ADVICE, TLS_ADVICE));
+  }
+
+  /** Quotes a name for a message. */
+  static String quoted(String name) {
+    return printable(Json.write(name));
   }
 
   /**
