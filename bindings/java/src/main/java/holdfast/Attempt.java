@@ -1,12 +1,11 @@
 package holdfast;
 
-import java.io.IOException;
 import java.util.concurrent.CompletableFuture;
 
 /** One HTTP request to one address, or one change of a batch. */
 final class Attempt {
   /** The failure of an attempt that the client itself has cancelled. The node may be healthy. */
-  static final Throwable HUNG_UP = new IOException("no response");
+  static final Throwable HUNG_UP = new Sentinel("no response");
 
   final Endpoint.Target target;
   final Request request;

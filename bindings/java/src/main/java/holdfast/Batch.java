@@ -1,6 +1,5 @@
 package holdfast;
 
-import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 
@@ -10,7 +9,7 @@ import java.util.Map;
  */
 final class Batch {
   /** The failure of an attempt whose batch was rejected. The node may still be healthy. */
-  static final Throwable REFUSED = new IOException("the batch was refused");
+  static final Throwable REFUSED = new Sentinel("the batch was refused");
 
   private final List<Attempt> changes;
   private final Runnable onRefusal;

@@ -96,7 +96,7 @@ public final class Client implements AutoCloseable {
    * cancels nothing either.
    */
   public CompletableFuture<Grant> lockAsync(String name, LockOptions options) {
-    return start(name, options, FOR_EVER_MS, Loop.CALLBACKS);
+    return start(name, options, FOR_EVER_MS, Loop.callbacks());
   }
 
   /**

@@ -12,7 +12,7 @@ import java.util.function.Consumer;
 /** A lease, and the deadline until which its locks are certainly held. Renewer extends it. */
 final class Lease {
   /** The cause of a loss when a grant reaches its maximum hold time. */
-  static final Throwable HELD_TOO_LONG = new IOException("it reached its maximum hold time");
+  static final Throwable HELD_TOO_LONG = new Sentinel("it reached its maximum hold time");
 
   /** The parameters of a lease. A session is reused only for a lock with the same terms. */
   record Terms(long ttlMs, long minHoldMs) {

@@ -3,6 +3,7 @@ package holdfast;
 import java.time.ZoneId;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 
 /** Logs warnings. Those about renewals and losses are rate-limited and asynchronous. */
@@ -14,6 +15,7 @@ final class Log {
   private static final long FLUSH_WITHIN_MS = 1000;
 
   private final System.Logger logger;
+  private final Executor writer = Threads.withCallersLoader(Loop.BLOCKING);
   private CompletableFuture<Void> written = CompletableFuture.completedFuture(null);
   private int queued;
   private long overdueAtMs = -WINDOW_MS;
@@ -99,7 +101,7 @@ final class Log {
   void enqueue(String text) {
     if (queued < MAX_QUEUED) {
       queued++;
-      written = written.thenRunAsync(() -> warn(text), Loop.BLOCKING)
+      written = written.thenRunAsync(() -> warn(text), writer)
           .exceptionally(error -> null).thenRunAsync(() -> queued--, Loop.MAIN);
     }
   }

@@ -30,8 +30,7 @@ final class Loop {
   /** The loop: the one thread that owns all state. It never blocks or runs application code. */
   static final Executor MAIN = task -> after(0, task);
 
-  /** Completes the application's futures, and calls its executors. */
-  static final Executor CALLBACKS = new BlockingTasks(kept(1, "holdfast-callbacks"));
+  private static final Executor CALLBACKS = new BlockingTasks(kept(1, "holdfast-callbacks"));
 
   /** Completes Grant.lost(), which must not wait for other callbacks at the thread limit. */
   static final Executor LOSSES = new BlockingTasks(kept(1, "holdfast-losses"));
@@ -89,13 +88,18 @@ final class Loop {
     }
   }
 
+  /** Returns the executor that completes the caller's futures, and calls its executors. */
+  static Executor callbacks() {
+    return Threads.withCallersLoader(CALLBACKS);
+  }
+
   /**
    * Returns the executor that passes this outcome to application code. If the outcome is already
    * known and the package's threads can't be started, that is the calling thread. So don't call
    * this on the loop's thread.
    */
   static Executor callbacksOf(CompletableFuture<?> outcome) {
-    return outcome.isDone() && !keepThreads() ? Runnable::run : CALLBACKS;
+    return outcome.isDone() && !keepThreads() ? Runnable::run : callbacks();
   }
 
   static <T> T await(CompletableFuture<T> future) throws HoldfastException, InterruptedException {

@@ -105,6 +105,8 @@ final class Scheduler {
       isActive.set(false);
       // A task that arrived just before that line has not activated the scheduler.
     } while (hasPendingTasks() && isActive.compareAndSet(false, true));
+    // Forget the thread, which may now exit. The pool has only one, so the next run hasn't begun.
+    thread = null;
   }
 
   private void runOrWait() {

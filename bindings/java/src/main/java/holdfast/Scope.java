@@ -3,7 +3,6 @@ package holdfast;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
-import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.function.Function;
@@ -11,7 +10,7 @@ import java.util.function.Supplier;
 
 /** A cancellation scope. When it or any parent ends, its work fails with the given reason. */
 final class Scope {
-  private static final Throwable DONE = new CancellationException("the work has ended");
+  private static final Throwable DONE = new Sentinel("the work has ended");
 
   private final Set<Runnable> listeners = new LinkedHashSet<>();
   private volatile Throwable reason;

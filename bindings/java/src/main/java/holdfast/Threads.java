@@ -1,5 +1,7 @@
 package holdfast;
 
+import java.security.PrivilegedAction;
+import java.util.concurrent.Executor;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadFactory;
@@ -58,15 +60,42 @@ final class Threads {
     return pool;
   }
 
-  /** The threads serve all callers, so they inherit no caller's InheritableThreadLocal values. */
+  /**
+   * Returns an executor that runs the application's code with the calling thread's context class
+   * loader, which the shared threads don't have.
+   */
+  static Executor withCallersLoader(Executor shared) {
+    ClassLoader callers = Thread.currentThread().getContextClassLoader();
+    return task -> shared.execute(() -> {
+      Thread.currentThread().setContextClassLoader(callers);
+      try {
+        task.run();
+      } finally {
+        Thread.currentThread().setContextClassLoader(Threads.class.getClassLoader());
+      }
+    });
+  }
+
+  /**
+   * The threads serve all callers, so they inherit no caller's InheritableThreadLocal values or
+   * class loader. In a container, they may outlive the application that happened to start them.
+   */
   static ThreadFactory daemons(String name) {
     return task -> {
-      var thread = new Thread(null, task, name, 0, false);
-      // On newer JDKs, a thread that inherits no thread-local values doesn't inherit the context
-      // class loader either.
-      thread.setContextClassLoader(Thread.currentThread().getContextClassLoader());
+      Thread thread = withoutCallersClasses(() -> new Thread(null, task, name, 0, false));
+      thread.setContextClassLoader(Threads.class.getClassLoader());
       thread.setDaemon(true);
       return thread;
     };
+  }
+
+  /**
+   * Before Java 24, a new thread keeps the access control context of its creator, which refers to
+   * the class loader of every method on the stack. A privileged action cuts that stack off.
+   */
+  @SuppressWarnings("removal")
+  private static Thread withoutCallersClasses(PrivilegedAction<Thread> create) {
+    return Runtime.version().feature() < 24
+        ? java.security.AccessController.doPrivileged(create) : create.run();
   }
 }
