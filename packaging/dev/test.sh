@@ -78,7 +78,7 @@ prepare() {
     ecosystem/packages* | */http_clients_test.py)
       install_packages languages
       command -v npm >/dev/null || install_packages npm
-      unpack haproxy nginx
+      unpack haproxy nginx libnginx-mod-stream
       # The long tests run against the previous release and 0.5.0.
       if [[ -n ${HOLDFAST_LONG-} ]]; then
         HOLDFAST_LONG='' prepare_releases

@@ -10,6 +10,8 @@ const { captureContext } = require("./context.js");
 
 const LONGEST_ATTEMPT_MS = 30000;
 const MAX_ANSWER_LENGTH = 8 << 20;
+// A node that knows no leader responds with 503 after seconds, and an overloaded one at once.
+const SLOW_REJECTION_MS = 1000;
 // A TLS handshake blocks the event loop for milliseconds. Hundreds in one turn would make all
 // attempts overdue, and their retries would cause more handshakes.
 const HANDSHAKES_PER_TURN = 2;
@@ -61,6 +63,8 @@ class Connections {
     this._plain = this._newAgent(http);
     this._secure = this._newAgent(https, { secureContext: this._context });
     this.respondedAt = -Infinity;
+    /** When a response last showed that the cell works. */
+    this._servedAt = -Infinity;
     this._handshakes = 0;
     /** @type {Set<() => void>} */
     this._deferred = new Set();
@@ -174,6 +178,16 @@ class Connections {
   }
 
   /**
+   * Returns true if the response's node found no leader while other attempts succeeded. A load
+   * balancer would keep routing its connection to that node. In a real outage nothing succeeds, so
+   * connections are reused.
+   * @param {Response} response
+   */
+  _isCutOff({ status, sent }) {
+    return status === 503 && now() - sent > SLOW_REJECTION_MS && this._servedAt > sent;
+  }
+
+  /**
    * @param {import("node:http").ClientRequest} request
    * @param {Target} target
    * @param {number} sent
@@ -183,6 +197,7 @@ class Connections {
     return new Promise((resolve, reject) => {
       request.on("error", reject);
       request.on("response", (/** @type {import("node:http").IncomingMessage} */ response) => {
+        const { socket } = response;
         let text = "";
         response.setEncoding("utf8").on("error", reject);
         response.on("data", (/** @type {string} */ piece) => {
@@ -194,6 +209,9 @@ class Connections {
           const cell = cellIdIn(response.headers["holdfast-cell"]);
           const leader = response.headers["holdfast-leader"] || "";
           const received = { status: Number(response.statusCode), text, sent, cell, leader };
+          if (this._isCutOff(received)) socket.destroy();
+          // A batch has status 200 even if all its changes have failed.
+          if (received.status < 500 && !request.path.endsWith("/v1/batch")) this._servedAt = now();
           this._hint.onResponse(target, received);
           resolve(received);
         });

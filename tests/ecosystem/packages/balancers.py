@@ -1,4 +1,4 @@
-"""nginx and haproxy in front of a cell, with the settings that docs/http.md shows."""
+"""nginx and haproxy in front of a cell, with the settings that the manual shows."""
 
 import contextlib
 import itertools
@@ -7,19 +7,21 @@ import shutil
 import socket
 import subprocess
 
-from cell import ROOT, own_address, wait_for
+from cell import ROOT, wait_for
 
 _ports = itertools.count(7200)
+PAGES = {"http": "docs/http.md", "tcp": "docs/clients.md"}
+STREAM_MODULE = ROOT / "build/tools/usr/lib/nginx/modules/ngx_stream_module.so"
 
 
-def documented(kind, cell, address):
-    text = (ROOT / "docs/http.md").read_text(encoding="utf-8")
+def documented(kind, cell, address, mode="http"):
+    text = (ROOT / PAGES[mode]).read_text(encoding="utf-8")
     settings = re.search(f"```{kind}\n(.*?)```", text, re.DOTALL)[1]
     for i, node in cell.nodes.items():
         settings = settings.replace(f"lock{i}:7420 check port 7430", f"lock{i}:7420 check port "
                                     + cell.http_address(i).rpartition(":")[2])
         settings = settings.replace(f"lock{i}:7420", node.address)
-    return settings.replace("*:7420", address)
+    return settings.replace("*:7420", address).replace("listen 7420", f"listen {address}")
 
 
 def unpacked(program):
@@ -29,14 +31,19 @@ def unpacked(program):
 
 
 @contextlib.contextmanager
-def balancer(kind, cell, directory):
+def balancer(kind, cell, directory, mode="http"):
     """Gives its address. `kind` is haproxy, nginx, or plain_nginx with nginx's own defaults.
-    nginx logs the batches of changes in KIND.conf.batches."""
-    host, port = own_address(), next(_ports)
+    In HTTP mode, nginx logs the batches of changes in KIND.conf.batches."""
+    host, port = cell.network.address("balancer"), next(_ports)
     file = directory / f"{kind}.conf"
     if kind == "haproxy":
-        file.write_text(documented(kind, cell, f"{host}:{port}"))
+        file.write_text(documented(kind, cell, f"{host}:{port}", mode))
         command = [unpacked("haproxy"), "-db", "-f", file]
+    elif mode == "tcp":
+        file.write_text(f"load_module {STREAM_MODULE}; daemon off; master_process off; "
+                        f"pid {file}.pid; events {{}} "
+                        + documented(kind, cell, f"{host}:{port}", mode))
+        command = [unpacked("nginx"), "-e", f"{file}.log", "-c", file]
     else:
         servers = "".join(f"server {node.address};" for node in cell.nodes.values())
         settings = documented(kind, cell, f"{host}:{port}") if kind == "nginx" else (
@@ -53,7 +60,7 @@ def balancer(kind, cell, directory):
     def listens():
         with contextlib.suppress(OSError), socket.create_connection((host, port), 1):
             return True
-    with subprocess.Popen(command) as process:
+    with subprocess.Popen([*cell.network.enter("balancer"), *command]) as process:
         try:
             wait_for(listens, f"{kind} listens")
             yield f"{host}:{port}"

@@ -118,6 +118,7 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.connections = []  # all that it has accepted
         self.last_paths = {}  # by connection
         self.forgotten = set()
+        self.serving = threading.local()  # `connection` is that of the calling rule's request
         self._idle = collections.defaultdict(list)  # connections, by node
         self.closed = threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
@@ -181,6 +182,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.steps += [change.verb for change in changes] or [step]
         self.server.paths.append(self.path)
         self.server.last_paths[self.connection] = self.path
+        self.server.serving.connection = self.connection
         self.server.changes += changes
         if self.path == CHANGES:
             self.server.batches.append(changes)

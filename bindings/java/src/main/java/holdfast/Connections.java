@@ -15,6 +15,8 @@ import javax.net.ssl.SSLContext;
 final class Connections {
   private static final long LONGEST_ATTEMPT_MS = 30_000;
   private static final int FEW_ATTEMPTS = 8;
+  // A node that knows no leader responds with 503 after seconds, and an overloaded one at once.
+  private static final long SLOW_REJECTION_MS = 1000;
 
   private final Credentials credentials;
   private final Workers workers;
@@ -23,6 +25,7 @@ final class Connections {
   private final Map<String, Transport> transports = new HashMap<>(); // keyed by Endpoint.tlsName
   private final Set<Attempt> underWay = new HashSet<>();
   private long respondedAtMs = Long.MIN_VALUE;
+  private volatile long servedAtMs = Long.MIN_VALUE; // when a response showed that the cell works
   private boolean isClosed;
 
   Connections(Credentials credentials, Endpoint first, Workers workers, Executor loop,
@@ -47,7 +50,8 @@ final class Connections {
       attempt.hangUp();
     }
     var response = target.endpoint().message(target.address(), request, scope).thenCompose(
-        message -> transportFor(target.endpoint()).send(message, request.isLongWait(), scope));
+        message -> transportFor(target.endpoint())
+            .send(message, request.isLongWait(), status -> isCutOff(attempt, status), scope));
     scope.onEnd(() -> response.completeExceptionally(scope.reason()));
     response.whenCompleteAsync((got, error) -> finish(attempt, got, Loop.unwrap(error)), loop);
     return attempt;
@@ -85,6 +89,16 @@ final class Connections {
     retire(each -> true);
   }
 
+  /**
+   * True if the attempt's node found no leader while other attempts succeeded. A load balancer
+   * would keep routing its connection to that node. In a real outage nothing succeeds, so
+   * connections are reused. This runs on an HTTP thread.
+   */
+  private boolean isCutOff(Attempt attempt, int status) {
+    return status == 503 && Clock.nowMs() - attempt.sentMs > SLOW_REJECTION_MS
+        && servedAtMs > attempt.sentMs;
+  }
+
   private void finish(Attempt attempt, Transport.Response response, Throwable error) {
     underWay.remove(attempt);
     if (error != null) {
@@ -94,6 +108,10 @@ final class Connections {
       return;
     }
     respondedAtMs = Clock.nowMs();
+    // A batch has status 200 even if all its changes have failed.
+    if (response.status() < 500 && !attempt.request.body.containsKey("changes")) {
+      servedAtMs = respondedAtMs;
+    }
     hint.onResponse(attempt.target, response);
     try {
       attempt.succeed(Answer.read(attempt.request, response, attempt.sentMs));

@@ -5,15 +5,20 @@ import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodyHandlers;
+import java.net.http.HttpResponse.BodySubscriber;
 import java.net.http.HttpResponse.BodySubscribers;
+import java.nio.ByteBuffer;
 import java.security.NoSuchAlgorithmException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Executor;
+import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.function.IntPredicate;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import javax.net.ssl.SNIHostName;
@@ -48,6 +53,28 @@ final class Transport {
    * value of Holdfast-Leader, or empty.
    */
   record Response(int status, String cell, String leader, String body) {}
+
+  /** Cancels a response's body, which is the only way to close a single connection. */
+  private static final class Cancelling implements BodySubscriber<Object> {
+    @Override
+    public CompletionStage<Object> getBody() {
+      return CompletableFuture.completedFuture(null);
+    }
+
+    @Override
+    public void onSubscribe(Flow.Subscription body) {
+      body.cancel();
+    }
+
+    @Override
+    public void onNext(List<ByteBuffer> bytes) {}
+
+    @Override
+    public void onError(Throwable error) {}
+
+    @Override
+    public void onComplete() {}
+  }
 
   private final SSLContext context;
   private final NamedContext named; // null unless certificates are checked against a host name
@@ -88,12 +115,17 @@ final class Transport {
         || lacksDescriptors(error.getCause()));
   }
 
-  /** Sends a request, which the scope's end cancels. Any thread may complete the future. */
-  CompletableFuture<Response> send(HttpRequest message, boolean isLongWait, Scope scope) {
+  /**
+   * Sends a request, which the scope's end cancels. Any thread may complete the future. If {@code
+   * closesAfter} accepts the response's status, the body is dropped and the connection closed.
+   */
+  CompletableFuture<Response> send(
+      HttpRequest message, boolean isLongWait, IntPredicate closesAfter, Scope scope) {
     var response = new CompletableFuture<Response>();
+    BodyHandler<?> handler = handlerFor(response, closesAfter);
     boolean hasThread = !isLongWait && threads < MAX_THREADS;
-    final Future<?> call =
-        hasThread ? onThread(message, response, scope) : noThread(message, response);
+    final Future<?> call = hasThread
+        ? onThread(message, handler, response, scope) : noThread(message, handler, response);
     String address = message.uri().getAuthority();
     idle.computeIfPresent(address, (key, count) -> count > 1 ? count - 1 : null);
     underWay++;
@@ -120,17 +152,17 @@ final class Transport {
     return !idle.isEmpty();
   }
 
-  /** Closes the client once its requests finish. The JDK can't close individual connections. */
+  /** Closes the client once its requests finish. The JDK can't close idle connections. */
   void retire() {
     isRetired = true;
     closeIfDone();
   }
 
-  private Future<?> onThread(
-      HttpRequest message, CompletableFuture<Response> response, Scope scope) {
+  private Future<?> onThread(HttpRequest message, BodyHandler<?> handler,
+      CompletableFuture<Response> response, Scope scope) {
     var call = new FutureTask<Void>(() -> {
       try {
-        http.send(message, handlerFor(response));
+        http.send(message, handler);
       } catch (Exception | InternalError error) {
         response.completeExceptionally(error);
       }
@@ -138,7 +170,7 @@ final class Transport {
     // Start the thread off the loop: on a busy machine, many starts would delay the renewer.
     http.executor().orElseThrow().execute(() -> {
       if (!Threads.tryRun(call) && !call.isCancelled()) {
-        Future<?> fallback = noThread(message, response);
+        Future<?> fallback = noThread(message, handler, response);
         Loop.MAIN.execute(() -> scope.onEnd(() -> {
           if (!response.isDone()) {
             fallback.cancel(true);
@@ -149,13 +181,15 @@ final class Transport {
     return call;
   }
 
-  private Future<?> noThread(HttpRequest message, CompletableFuture<Response> response) {
-    var call = http.sendAsync(message, handlerFor(response));
+  private Future<?> noThread(
+      HttpRequest message, BodyHandler<?> handler, CompletableFuture<Response> response) {
+    var call = http.sendAsync(message, handler);
     call.handle((got, error) -> error != null && response.completeExceptionally(error));
     return call;
   }
 
-  private BodyHandler<?> handlerFor(CompletableFuture<Response> response) {
+  private BodyHandler<?> handlerFor(
+      CompletableFuture<Response> response, IntPredicate closesAfter) {
     return head -> {
       if (named != null && named.refusal() != null) {
         response.completeExceptionally(named.refusal());
@@ -163,6 +197,10 @@ final class Transport {
       var body = BodyHandlers.ofString().apply(head);
       String cell = head.headers().firstValue("Holdfast-Cell").filter(IS_CELL_ID).orElse("");
       String leader = head.headers().firstValue("Holdfast-Leader").orElse("");
+      if (closesAfter.test(head.statusCode())) {
+        response.complete(new Response(head.statusCode(), cell, leader, ""));
+        return new Cancelling();
+      }
       // Complete here, because the future of sendAsync() fails if it can't start a thread.
       return BodySubscribers.mapping(body,
           text -> response.complete(new Response(head.statusCode(), cell, leader, text)));
