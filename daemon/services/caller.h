@@ -8,6 +8,7 @@
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/principal.h"
 #include "lockcore/locks/rule_table.h"
+#include "rpc/manual.h"
 #include "rpc/proof.h"
 
 namespace holdfast::daemon {
@@ -48,8 +49,8 @@ inline void blame_expired_ca(base::Error& error) {
   if (error.code != base::ErrorCode::kUnauthenticated) return;
   error.message =
       "the CA that signed this client's certificate has expired, so the client can keep and "
-      "release its locks, but can't acquire new ones. Replace the CA: see "
-      "/usr/share/doc/holdfast/manual/security.md";
+      "release its locks, but can't acquire new ones. Replace the CA: see " +
+      rpc::manual_page("security.md");
 }
 
 }  // namespace holdfast::daemon

@@ -11,6 +11,7 @@
 
 #include "lockcore/base/limits.h"
 #include "lockcore/paxos/text.h"
+#include "rpc/manual.h"
 #include "rpc/results/redundancy.h"
 #include "rpc/tls/certificate.h"
 
@@ -50,7 +51,7 @@ class Verdicts {
 
   // Reports a fault that can't be attributed to a single node.
   Verdict& of_cell(const FindingKind& kind, std::string message, std::string advice) {
-    if (message.ends_with(rpc::kBanRefusal)) advice = rpc::kBannedNodeAdvice;
+    if (message.ends_with(rpc::kBanRefusal)) advice = rpc::banned_node_advice();
     return all.emplace_back(
         Verdict{&kind, {kind.code, kind.severity, 0, std::move(message), std::move(advice)}});
   }
@@ -140,9 +141,8 @@ std::string joining_advice(const Facts& facts) {
   if (facts.is_id_in_use) {
     return fmt::format(
         "The cell already has a node {}. If that node has lost its data, replace it under a new "
-        "ID: see membership.md or kubernetes.md in /usr/share/doc/holdfast/manual. Otherwise, "
-        "see the node's log for the reason.",
-        facts.self.value);
+        "ID: see membership.md or {}. Otherwise, see the node's log for the reason.",
+        facts.self.value, rpc::manual_page("kubernetes.md"));
   }
   return fmt::format(
       "If the node is new and the cell has access rules, run `lockctl member add {}={}` as an "
@@ -235,7 +235,8 @@ void judge_links(const Facts& facts, Verdicts& out) {
     if (is_silent && !link.view.refusal.empty()) {
       out.of_member(peer, kNodeRefused, "is away: refused: " + link.view.refusal,
                     "Fix the cause of the refusal. If the node has lost its data, replace it under "
-                    "a new ID: see /usr/share/doc/holdfast/manual/membership.md.")
+                    "a new ID: see " +
+                        rpc::manual_page("membership.md") + ".")
           .peer = peer;
     } else if (is_silent || keeps_failing(link)) {
       std::string why = link.why_away.empty() ? "no messages are arriving" : link.why_away;
@@ -373,8 +374,8 @@ void judge_damage(const Facts& facts, Verdicts& out) {
   if (disk.state_is_damaged && !has_other_voters(facts)) {
     out.of_node(kOnlyStateDamaged, "has a damaged state.db, and no other voter to repair it" + what,
                 "Don't restart it: it is serving from memory, and won't start again. Let running "
-                "jobs finish, then restore the latest backup: see "
-                "/usr/share/doc/holdfast/manual/backup.md.");
+                "jobs finish, then restore the latest backup: see " +
+                    rpc::manual_page("backup.md") + ".");
   } else if (disk.state_is_damaged) {
     out.of_node(kStateDamaged, "has a damaged state.db" + what,
                 "The node repairs itself once the other voters form a majority without it, so keep "
@@ -478,8 +479,8 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
   out.of_node(left_ms < 0 ? kCertificateExpired : kCertificateExpiring,
               fmt::format("needs a new certificate: its certificate or its CA {} on {}",
                           left_ms < 0 ? "expired" : "expires", rpc::utc_text(*due_ms)),
-              "Replace the certificate, and any client certificates of the same age: see "
-              "/usr/share/doc/holdfast/manual/security.md.");
+              "Replace the certificate, and any client certificates of the same age: see " +
+                  rpc::manual_page("security.md") + ".");
 }
 
 constexpr FindingKind kOpenCell{
@@ -499,7 +500,7 @@ void judge_access(const Facts& facts, Verdicts& out) {
                             requires_tls                          ? "rules"
                             : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
                                                                   : "TLS and rules"),
-                "Set up TLS and access rules: see /usr/share/doc/holdfast/manual/security.md.");
+                "Set up TLS and access rules: see " + rpc::manual_page("security.md") + ".");
   } else if (may_be_open && !requires_tls) {
     out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",
                 "Set tls = \"required\".");

@@ -96,7 +96,7 @@ void add_findings(MetricPage& page, const std::vector<Verdict>& found) {
     kinds.emplace(verdict.finding.code, verdict.finding.severity);
   page.gauge("finding",
              "1: this node reports this finding. "
-             "/usr/share/doc/holdfast/manual/troubles.md has the codes.");
+             "The manual's troubles.md has the codes.");
   for (const auto& [code, severity] : kinds) page.add({{"code", code}, {"severity", severity}}, 1);
   page.gauge("disk_stalled", "1: a write has been under way for too long.",
              kinds.contains({"disk_stalled", rpc::severity::kCritical}));

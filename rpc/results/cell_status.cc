@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 
+#include "rpc/manual.h"
 #include "rpc/results/later_fields.h"
 #include "rpc/results/older_findings.h"
 #include "rpc/results/redundancy.h"
@@ -197,7 +198,7 @@ class FindingMerge {
         findings, [&](const Finding& known) { return known.code == code && known.node == node; });
   }
   void add(Finding finding) {
-    if (finding.message.ends_with(kBanRefusal)) finding.advice = kBannedNodeAdvice;
+    if (finding.message.ends_with(kBanRefusal)) finding.advice = banned_node_advice();
     if (!has(finding.code, finding.node)) findings.push_back(std::move(finding));
   }
 
@@ -282,7 +283,8 @@ class FindingMerge {
     if (has_leader_) {
       advice +=
           " If it has moved or is permanently lost, use `lockctl member update` or "
-          "`lockctl member replace`: see /usr/share/doc/holdfast/manual/membership.md.";
+          "`lockctl member replace`: see " +
+          manual_page("membership.md") + ".";
     }
     return {"node_unreachable", severity::kWarning, node.id,
             node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "lockcore/base/ballot.h"
+#include "rpc/manual.h"
 #include "rpc/results/results.h"
 
 namespace holdfast::rpc {
@@ -37,9 +38,10 @@ constexpr const char* kFullNodeAdvice =
 // nothing listens at the address (strerror's text for ECONNREFUSED), or if a certificate is banned.
 constexpr const char* kNobodyListens = "Connection refused";
 constexpr const char* kBanRefusal = " is banned";
-constexpr const char* kBannedNodeAdvice =
-    "Give the banned node a new certificate (see /usr/share/doc/holdfast/manual/security.md), "
-    "or remove it from the cell.";
+inline std::string banned_node_advice() {
+  return "Give the banned node a new certificate (see " + manual_page("security.md") +
+         "), or remove it from the cell.";
+}
 
 // A finding as its node reports it.
 struct NodeFinding {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "rpc/manual.h"
 #include "rpc/results/later_fields.h"
 
 namespace holdfast::rpc {
@@ -29,8 +30,7 @@ class OlderFindings {
   explicit OlderFindings(uint64_t node) : node_(node) {}
 
   NodeFinding& of_cell(const char* code, const char* grade, std::string message) {
-    const std::string advice =
-        fmt::format("See {} in /usr/share/doc/holdfast/manual/troubles.md.", code);
+    const std::string advice = fmt::format("See {} in {}.", code, manual_page("troubles.md"));
     return found.emplace_back(NodeFinding{{code, grade, 0, std::move(message), advice}});
   }
   // Adds a finding whose message is "node N" followed by `text`.

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "lockcore/base/limits.h"
+#include "rpc/manual.h"
 #include "rpc/results/cell_status.h"
 
 namespace holdfast::rpc {
@@ -33,7 +34,7 @@ std::optional<Finding> lack_of_redundancy(const std::vector<Member>& members) {
       fmt::format("the cell can't survive a node failure: that requires 3 voters, and it has {}",
                   voters),
       learner == members.end()
-          ? "Add a third node: see /usr/share/doc/holdfast/manual/membership.md."
+          ? "Add a third node: see " + manual_page("membership.md") + "."
           : fmt::format(
                 "Node {0} is a learner: run `lockctl member promote {0}` to make it a voter.",
                 learner->id)};

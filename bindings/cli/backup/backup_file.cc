@@ -11,6 +11,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "lockcore/store/space_reserve.h"
+#include "rpc/manual.h"
 
 namespace holdfast::cli {
 namespace {
@@ -99,11 +100,11 @@ void BackupFile::require_room(uint64_t size) const {
                                           replaced + 2 * store::reserve_bytes(room.size));
   const uint64_t there = room.free + bytes_freed_with(draft_) + replaced;
   if (room.size == 0 || there >= needed) return;
-  throw Failure(
-      kExitLimit, "resourceExhausted",
-      path_ +
-          ": not saved: the backup would leave this disk low on space. Delete "
-          "older backups, or use a larger disk; see /usr/share/doc/holdfast/manual/disks.md");
+  throw Failure(kExitLimit, "resourceExhausted",
+                path_ +
+                    ": not saved: the backup would leave this disk low on space. Delete "
+                    "older backups, or use a larger disk; see " +
+                    rpc::manual_page("disks.md"));
 }
 
 void BackupFile::write(uint64_t offset, std::string bytes) {

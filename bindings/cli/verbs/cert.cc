@@ -18,6 +18,7 @@
 #include "rpc/address.h"
 #include "rpc/json/writer.h"
 #include "rpc/limits.h"
+#include "rpc/manual.h"
 #include "rpc/proof.h"
 #include "rpc/tls/certificate.h"
 #include "rpc/tls/certificate_issue.h"
@@ -129,8 +130,8 @@ Issued read_ca(const CertOptions& options) {
     throw rpc::TlsFileError(
         fmt::format("the CA in '{}' expired on {}, so certificates that it signs would be "
                     "invalid: create a new CA with `lockctl cert ca --out DIR`, and "
-                    "rotate it as described in /usr/share/doc/holdfast/manual/security.md",
-                    directory.string(), rpc::utc_text(end_ms)));
+                    "rotate it as described in {}",
+                    directory.string(), rpc::utc_text(end_ms), rpc::manual_page("security.md")));
   }
   return ca;
 }
@@ -276,7 +277,7 @@ Action reading_files(Action action) {
 void add_cert(Verbs& verbs) {
   CLI::App* group = verbs.add_group("cert", "Create and show certificates for mTLS",
                                     "These commands work offline. Any other CA works as well: see\n"
-                                    "/usr/share/doc/holdfast/manual/tls.md.\n"
+                                    "the manual's tls.md.\n"
                                     "\nExample:\n"
                                     "  lockctl cert ca\n"
                                     "  lockctl cert node node1.example.org\n"

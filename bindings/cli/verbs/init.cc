@@ -21,6 +21,7 @@
 #include "bindings/cli/verb.h"
 #include "bindings/cli/verbs/cert.h"
 #include "rpc/json/writer.h"
+#include "rpc/manual.h"
 #include "rpc/proof.h"
 #include "rpc/tls/certificate_issue.h"
 
@@ -83,8 +84,8 @@ void check_folders_are_new(const InitOptions& options, const Founders& founders)
         kExitNo, "conflict",
         fmt::format(
             "'{}' exists already, and nothing was written. For another cell, choose another "
-            "directory with --out; to add a node, see /usr/share/doc/holdfast/manual/membership.md",
-            options.folder(name)));
+            "directory with --out; to add a node, see {}",
+            options.folder(name), rpc::manual_page("membership.md")));
   }
 }
 
@@ -223,8 +224,7 @@ int init_cell(Context& context, const InitOptions& options) {
   print_commands(out, "Enable access control. Until then, every client has full access:",
                  securing_commands(options, founders));
   out.line("");
-  out.line(
-      "For clients, monitoring and backups, see /usr/share/doc/holdfast/manual/production.md.");
+  out.line("For clients, monitoring and backups, see " + rpc::manual_page("production.md") + ".");
   return kExitDone;
 }
 
@@ -237,8 +237,8 @@ void add_init(Verbs& verbs) {
                 "Writes DIR/ca, DIR/HOST with holdfastd.toml for each host, and DIR/NAME with\n"
                 "client.toml for the administrator. Each directory includes its certificates, and\n"
                 "can be copied anywhere. Prints the commands that start the cell;\n"
-                "/usr/share/doc/holdfast/manual/production.md explains them. lockctl contacts no\n"
-                "host. If one of the directories exists, lockctl writes nothing and exits 1.\n"
+                "the manual's production.md explains them. lockctl contacts no host. If one of\n"
+                "the directories exists, lockctl writes nothing and exits 1.\n"
                 "\nExample:\n"
                 "  lockctl init lock1 lock2 lock3");
   add_texts(app, "HOST", options->hosts,

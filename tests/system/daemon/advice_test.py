@@ -203,10 +203,10 @@ def test_a_directory_that_its_user_owns(cell):
     works(cell)
 
 
-def test_messages_name_pages_that_an_installed_host_has():
+def test_messages_name_pages_of_the_manual_without_a_path():
     strings = "\n".join(text for part in ("bindings/cli", "bindings/cpp/src", "daemon", "rpc")
                         for pattern in ("*.cc", "*.h") for source in (ROOT / part).rglob(pattern)
                         for text in re.findall(r'".*"', source.read_text("utf-8")))
-    assert re.findall(r"docs/\S+\.md", strings) == []
-    pages = set(re.findall(r"/usr/share/doc/holdfast/manual/(\S+\.md)", strings))
+    assert re.findall(r"/\S+\.md|/usr/share/doc", strings) == []
+    pages = set(re.findall(r"[\w-]+\.md\b", strings))
     assert "membership.md" in pages and pages <= set(os.listdir(ROOT / "docs"))
