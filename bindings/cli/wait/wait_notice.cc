@@ -57,8 +57,8 @@ void WaitNotice::run(bool is_read) {
       if (waited < timeout + kSilence) continue;  // without a leader, the attempt fails by then
       return note(context_,
                   "the cell has not opened a lease in " + format_duration(waited) +
-                      "; still waiting for it to respond. `lockctl status` may say why, and -w "
-                      "limits the wait");
+                      "; still waiting for it to respond. `lockctl status` or HOLDFAST_LOG=warning "
+                      "may say why, and -w limits the wait");
     }
     if (!is_read && !may_mean_wait(context_, options_)) return;
     lock.unlock();

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/unit/bindings/client/script.h"
+#include "tests/unit/bindings/client/stage.h"
 
 namespace holdfast::client {
 
@@ -45,6 +45,28 @@ const std::string kLease = "lease 1f4 with 'l'";
 const std::string kAllRefused = "(a:1, b:1, c:1: refused)";
 
 }  // namespace
+
+TEST_CASE_FIXTURE(Stage, "client log: the limit of clients is named once, and in the error") {
+  const base::Error full{base::ErrorCode::kResourceExhausted,
+                         "the cell has no room for more clients",
+                         {{"limit", "clients"}, {"value", "4"}}};
+  const std::string named = "the cell has no room for more clients (the limit clients is 4)";
+  put(1, 1);
+  while (!completed(1)) {
+    if (count<RegisterRequest>() > 0) respond(find<RegisterRequest>().request, locks::Answer(full));
+    run(100);
+  }
+  CHECK(std::get<Failure>(outcome(1)).message ==
+        "this client was not registered in time: " + named);
+  std::erase_if(log, [](const auto& record) { return record.level != LogLevel::warning; });
+  REQUIRE(log.size() == 1);
+  CHECK(log[0].text == "waiting to register: " + named);
+
+  put(2, 1);
+  register_client();
+  run_until([&] { return completed(2); });
+  CHECK(std::get<Failure>(outcome(2)).message.find("limit") == std::string::npos);
+}
 
 TEST_CASE_FIXTURE(Reporting, "client log: a healthy client logs nothing after it has connected") {
   CHECK(texts(LogLevel::debug).back() == "the leader is node 1 at a:1");

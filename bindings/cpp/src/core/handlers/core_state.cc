@@ -36,6 +36,7 @@ void CoreState::finish(Op& op, Effects& fx) {
   if (op.number() != 0) numbers.settle(op.command().op, op.heard);
   if (op.session != 0) sessions.let_go(op.session);
   if (op.kind == OpKind::kConvert) holds.end_conversion(waits.of(op).hold);
+  if (op.kind == OpKind::kRegister) register_refusal.clear();
   calls.remove(op);
   waits.end(op);
 }

@@ -38,6 +38,7 @@ struct CoreState {
   Holds holds{agents};                                // whether a grant is still held (G4)
   Causes causes{router};                              // explanations of errors and losses
   uint64_t reported_leader = 0;  // the node that the log last named as the leader
+  std::string register_refusal;  // the limit that keeps the pending kRegister from succeeding
 
   struct Stop {
     base::Instant until = base::kNever;  // kNever: the core isn't shutting down

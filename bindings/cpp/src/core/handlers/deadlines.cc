@@ -31,6 +31,11 @@ Failure out_of_time(const CoreState& s, const Op& op) {
     return {Code::unavailable, s.with_outage("no active leader was found in time") + unknown};
   }
   const std::string& address = s.router.presumed_address();
+  if (op.is_mutation() && !s.register_refusal.empty()) {
+    return {Code::unavailable,
+            "this client was not registered in time: " + s.register_refusal + unknown,
+            {{"leader", address}}};
+  }
   return {op.is_mutation() ? Code::unavailable : Code::timeout,
           "the leader (" + address + ") did not answer in time" + unknown,
           {{"leader", address}}};

@@ -10,6 +10,7 @@
 #include "bindings/cpp/src/core/handlers/reporting.h"
 #include "bindings/cpp/src/core/handlers/sending.h"
 #include "bindings/cpp/src/core/page_sizer.h"
+#include "lockcore/base/error_text.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client::responses {
@@ -73,6 +74,11 @@ void doubt_wait(CoreState& s, Op& op, const Failure& why) {
 
 // If the access rules deny registration, unsent mutations fail too, unless is_owed() applies.
 void on_register_refused(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
+  if (error.code == ErrorCode::kResourceExhausted) {
+    const bool is_first = s.register_refusal.empty();
+    s.register_refusal = base::error_text(error);
+    if (is_first) fx.log(LogLevel::warning, "waiting to register: " + s.register_refusal);
+  }
   if (error.code != ErrorCode::kPermissionDenied) return s.outbox.pause(op, s.now);
   bool is_needed = false;
   s.calls.for_each([&](Op& waiting) {
@@ -263,7 +269,7 @@ void report_if_retried(CoreState& s, const Op& op, const base::Error* error,
   if (error != nullptr) {
     const bool is_passing =
         error->code == ErrorCode::kNotLeader || error->code == ErrorCode::kUnavailable;
-    if (is_own || is_passing) reporting::on_rejected(s, from, error->message, fx);
+    if (is_own || is_passing) reporting::on_rejected(s, from, base::error_text(*error), fx);
   } else if (const auto* failed = std::get_if<CallFailed>(&response); failed && is_own) {
     reporting::on_rejected(s, from, failed->message, fx);
   }
