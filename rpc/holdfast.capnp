@@ -158,7 +158,8 @@ interface Cell {
   # up to now; 0: an older version doesn't say.
 
   why @11 (name :Text, lease :UInt64, stale :Bool)
-      -> (blockers :List(Blocker), truncated :Bool, revision :UInt64, error :Cmd.Error);
+      -> (blockers :List(Blocker), truncated :Bool, revision :UInt64, error :Cmd.Error,
+          chains :List(List(NestedJob)));
   # Who is in the way: of whoever asked for this lock now, exclusively; with a name of "", of all
   # that this lease waits for. And who is in their way, and so on. Linearizable.
 
@@ -377,6 +378,7 @@ struct Blocker {
   owner @12 :Cmd.Owner;
   seen @13 :Bool;               # it is in the tree elsewhere: what keeps it waiting is told there
   kept @14 :Bool;               # as of a HolderInfo
+  chain @15 :Int32 = -1;        # index in `chains` of the jobs through which it blocks its parent
 
   enum Kind {
     holder @0;
@@ -384,6 +386,14 @@ struct Blocker {
     delay @2;                   # the lock-delay after a loss
     drain @3;                   # an admin's: no new grants
   }
+}
+
+struct NestedJob {
+  # A job that runs inside another one. A chain lists them from the outermost to the waiting one.
+
+  lease @0 :UInt64;
+  owner @1 :Cmd.Owner;
+  lock @2 :Text;                # that it holds or waits for; empty if it has none
 }
 
 struct HolderInfo {

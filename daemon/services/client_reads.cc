@@ -321,6 +321,25 @@ void fill_blocker(const node::Node& node, const locks::Blocker& blocker,
   if (blocker.owner) rpc::fill_owner(*blocker.owner, to.initOwner());
   to.setSeen(blocker.seen);
   to.setKept(blocker.kept);
+  to.setChain(blocker.chain);
+}
+
+// Omits the jobs whose locks the caller may not read, and the whole chain of such a wait.
+void fill_chains(std::vector<std::vector<locks::NestedJob>> chains, const locks::Rights& rights,
+                 wire::Cell::WhyResults::Builder to) {
+  const auto is_hidden = [&](const locks::NestedJob& job) { return !rights.may_read(job.lock); };
+  auto lists = to.initChains(static_cast<unsigned>(chains.size()));
+  for (unsigned i = 0; i < lists.size(); ++i) {
+    std::vector<locks::NestedJob>& chain = chains[i];
+    if (is_hidden(chain.back())) continue;
+    std::erase_if(chain, is_hidden);
+    auto jobs = lists.init(i, static_cast<unsigned>(chain.size()));
+    for (unsigned k = 0; k < jobs.size(); ++k) {
+      jobs[k].setLease(chain[k].lease.value);
+      jobs[k].setLock(chain[k].lock);
+      rpc::fill_owner(*chain[k].owner, jobs[k].initOwner());
+    }
+  }
 }
 
 // Leaves out the blockers at locks that the caller may not read, with all that is behind them.
@@ -351,6 +370,7 @@ Refusal fill_why(const node::Node& node, const Reader& reader, wire::Cell::WhyPa
   drop_unreadable(found.blockers, reader.rights());
   auto list = to.initBlockers(static_cast<unsigned>(found.blockers.size()));
   for (unsigned i = 0; i < list.size(); ++i) fill_blocker(node, found.blockers[i], list[i]);
+  fill_chains(std::move(found.chains), reader.rights(), to);
   to.setTruncated(found.truncated);
   to.setRevision(node.table().meta().revision.value);
   return std::nullopt;

@@ -15,6 +15,14 @@ namespace {
 constexpr size_t kMaxWaitersOfLock = 20;
 // Bounds the search for holders that wait, in claims and nested jobs looked at.
 constexpr size_t kMaxSearchSteps = 100'000;
+// Bounds the size of Explanation::chains. Blockers are still listed beyond it, without their chain.
+constexpr size_t kMaxNestedJobs = 100;
+
+// Whom a blocker keeps waiting: as Blocker::parent and Blocker::chain.
+struct Parent {
+  int index = -1;
+  int chain = -1;
+};
 
 // The list has a limit, and a crowd must not push out the client that keeps everybody waiting. So
 // the chains of waiting holders are followed to their ends first. The crowds get the room left.
@@ -23,7 +31,7 @@ class Explainer {
   Explainer(const PolicyTable& policies, size_t limit) : policies_(policies), limit_(limit) {}
 
   // An admin's: nothing under it is granted, to whoever asks.
-  void add_drain(std::string_view lock, int parent) {
+  void add_drain(std::string_view lock, Parent parent) {
     const base::PolicyRow* drain = policies_.drain_of(lock);
     if (drain == nullptr) return;
     Blocker* blocker = next(std::string(lock), Blocker::Kind::kDrain, parent);
@@ -34,14 +42,14 @@ class Explainer {
 
   // For a client that would ask for the lock exclusively now.
   void begin_with_lock(const LockMap::value_type& lock) {
-    add_delay(lock, -1);
-    add_claims(lock.second, nullptr, -1);
+    add_delay(lock, {});
+    add_claims(lock.second, nullptr, {});
   }
 
   void begin_with_lease(const Lease& lease) {
     for (const Claim* wait = lease.waits.front(); wait != nullptr;
          wait = ClaimsOfLease::next(wait)) {
-      add_those_in_the_way_of(*wait, -1);
+      add_those_in_the_way_of(*wait, {});
     }
     follow_nested_jobs({&lease, base::kScriptAgent}, -1);
   }
@@ -55,18 +63,18 @@ class Explainer {
   struct Entry {
     const Claim* claim;
     uint64_t position;
-    int parent;
+    Parent parent;
     bool needs_cause = false;  // a waiter, and nothing else in the list says why it waits
   };
 
-  void add_those_in_the_way_of(const Claim& waiter, int parent) {
+  void add_those_in_the_way_of(const Claim& waiter, Parent parent) {
     add_drain(waiter.lock->first, parent);
     add_delay(*waiter.lock, parent);
     add_claims(waiter.lock->second, &waiter, parent);
   }
 
   // Adds the claims that continue a chain, and defers the others. No `waiter`: all are in the way.
-  void add_claims(const Lock& lock, const Claim* waiter, int parent) {
+  void add_claims(const Lock& lock, const Claim* waiter, Parent parent) {
     if (is_cut_) return;
     std::deque<Entry> chains, others;
     uint64_t position = 0;
@@ -129,26 +137,40 @@ class Explainer {
   }
 
   // A job can't finish before its nested jobs do, so whatever blocks them blocks it (deadlock.h).
-  void follow_nested_jobs(const Agent& outer, int parent) {
+  void follow_nested_jobs(const Agent& outer, int index) {
     const std::vector<const Claim*> waits = nested_waits(outer, followed_steps_);
     if (followed_steps_ >= kMaxSearchSteps) out_.truncated = true;
-    for (const Claim* wait : waits) add_those_in_the_way_of(*wait, parent);
+    for (const Claim* wait : waits)
+      add_those_in_the_way_of(*wait, {index, add_chain(outer, *wait)});
+  }
+
+  // Lists the jobs between `outer` and the nested job's `wait`. Returns a value for Blocker::chain.
+  int add_chain(const Agent& outer, const Claim& wait) {
+    std::vector<NestedJob> chain;
+    for (Agent job = agent_of(wait); job != outer; job = caller_of(job)) {
+      if (++nested_jobs_ > kMaxNestedJobs) return -1;
+      const Claim* claim = chain.empty() ? &wait : job.lease->holds.front();
+      chain.push_back({job.lease->row.id, job.lease->row.owner,
+                       claim != nullptr ? std::string(claim->lock->first) : ""});
+    }
+    out_.chains.emplace_back(chain.rbegin(), chain.rend());
+    return static_cast<int>(out_.chains.size()) - 1;
   }
 
   // The claim's agent may wait elsewhere. The blockers there keep all the others waiting as well.
   void follow(const Entry& entry, int index) {
     const Claim& claim = *entry.claim;
-    if (entry.needs_cause) add_those_in_the_way_of(claim, index);
+    if (entry.needs_cause) add_those_in_the_way_of(claim, {index});
     if (!claim.agent) return;
     for (const Claim* wait = claim.lease->waits.front(); wait != nullptr && !is_cut_;
          wait = ClaimsOfLease::next(wait)) {
       const bool is_told = !claim.held && wait->lock == claim.lock;
-      if (wait->agent == claim.agent && !is_told) add_those_in_the_way_of(*wait, index);
+      if (wait->agent == claim.agent && !is_told) add_those_in_the_way_of(*wait, {index});
     }
     follow_nested_jobs(agent_of(claim), index);
   }
 
-  void add_delay(const LockMap::value_type& lock, int parent) {
+  void add_delay(const LockMap::value_type& lock, Parent parent) {
     if (lock.second.delay == nullptr) return;
     Blocker* blocker = next(lock.first, Blocker::Kind::kDelay, parent);
     if (blocker != nullptr) blocker->until_cell_ms = lock.second.delay->until_ms;
@@ -178,13 +200,14 @@ class Explainer {
     follow(entry, static_cast<int>(out_.blockers.size()) - 1);
   }
 
-  Blocker* next(std::string_view lock, Blocker::Kind kind, int parent) {
+  Blocker* next(std::string_view lock, Blocker::Kind kind, Parent parent) {
     if (out_.blockers.size() >= limit_) {
       out_.truncated = is_cut_ = true;
       return nullptr;
     }
     Blocker& blocker = out_.blockers.emplace_back();
-    blocker.parent = parent;
+    blocker.parent = parent.index;
+    blocker.chain = parent.chain;
     blocker.lock = lock;
     blocker.kind = kind;
     return &blocker;
@@ -195,6 +218,7 @@ class Explainer {
   Explanation out_;
   std::vector<const Claim*> seen_;  // at most limit_
   std::deque<Entry> crowd_;
+  size_t nested_jobs_ = 0;
   size_t steps_ = 0;
   size_t followed_steps_ = 0;  // a separate budget, so that a chain that was found is also listed
   bool is_cut_ = false;        // the list is full, and a blocker found no room
@@ -204,7 +228,7 @@ class Explainer {
 
 Explanation LockTable::explain_lock(std::string_view name, size_t limit) const {
   Explainer explainer(state_->policies, limit);
-  explainer.add_drain(name, -1);
+  explainer.add_drain(name, {});
   const LockRef lock = state_->claims.find(name);
   if (lock != state_->claims.end()) explainer.begin_with_lock(*lock);
   return explainer.finish();

@@ -11,6 +11,13 @@
 
 namespace holdfast::locks {
 
+// A `lockctl run` that runs inside another job, which can't finish before it.
+struct NestedJob {
+  base::LeaseId lease;
+  std::shared_ptr<const base::Owner> owner;
+  std::string lock;  // that it holds or, at the end of a chain, waits for; empty if it has none
+};
+
 // One who is in the way.
 struct Blocker {
   enum class Kind : uint8_t { kHolder = 0, kWaiter = 1, kDelay = 2, kDrain = 3 };  // wire values
@@ -31,12 +38,14 @@ struct Blocker {
   std::shared_ptr<const base::Owner> owner;
   bool seen = false;  // its agent is in the list before: what keeps it waiting is told there
   bool kept = false;  // as of a HolderInfo
+  int chain = -1;     // index of the nested jobs through which it blocks its parent; -1: none
 };
 
 // A tree as a list: parents come before their children.
 struct Explanation {
   std::vector<Blocker> blockers;
-  bool truncated = false;  // there are more than were asked for
+  std::vector<std::vector<NestedJob>> chains;  // each from the outermost job to the waiting one
+  bool truncated = false;                      // there are more than were asked for
 };
 
 }  // namespace holdfast::locks

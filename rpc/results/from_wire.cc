@@ -87,6 +87,15 @@ Blocker blocker_of(wire::Blocker::Reader from) {
   return to;
 }
 
+BlockerLists chain_of(capnp::List<wire::NestedJob>::Reader jobs) {
+  BlockerLists to;
+  for (const auto job : jobs) {
+    to.nested_jobs.push_back({base::lease_text(base::LeaseId{job.getLease()}),
+                              public_owner(read_owner(job.getOwner())), text(job.getLock())});
+  }
+  return to;
+}
+
 Holder holder_of(wire::HolderInfo::Reader from) {
   Holder to{base::lease_text({from.getLease()}),
             from.getHolder(),
@@ -246,7 +255,14 @@ Event event_info(wire::Event::Reader from) {
 Why why_info(wire::Cell::WhyResults::Reader from, std::string name) {
   const auto list = from.getBlockers();
   std::vector<Blocker> all;
-  for (auto blocker : list) all.push_back(blocker_of(blocker));
+  std::vector<std::shared_ptr<const BlockerLists>> chains;
+  for (auto jobs : from.getChains())
+    chains.push_back(std::make_shared<BlockerLists>(chain_of(jobs)));
+  for (auto blocker : list) {
+    all.push_back(blocker_of(blocker));
+    const auto chain = static_cast<size_t>(blocker.getChain());
+    if (chain < chains.size()) all.back().spare.more = chains[chain];
+  }
   Why why;
   why.name = std::move(name);
   why.truncated = from.getTruncated();

@@ -15,6 +15,16 @@ namespace holdfast::rpc {
 struct HoldLists {
   std::vector<uint32_t> permit_numbers;
 };
+// The added fields of a Blocker.
+struct BlockerLists {
+  struct NestedJob {
+    std::string lease;
+    Owner owner;
+    std::string lock;  // that it holds or waits for; empty if it has none
+  };
+  // The jobs inside its parent through which it blocks that, from the outermost to the waiting one.
+  std::vector<NestedJob> nested_jobs;
+};
 // The added fields of a NodeStatus.
 struct NodeTexts {
   Protection protection;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string_view>
 
+#include "rpc/results/later_fields.h"
+
 namespace holdfast::rpc {
 
 namespace {
@@ -27,13 +29,16 @@ std::string in_quotes(std::string_view text) {
 }
 
 // "deploy@web-1, worker, pid 4711"
-std::string who(const Blocker& blocker) {
-  const Owner& owner = blocker.owner;
+std::string who(const Owner& owner, const std::string& lease) {
   std::string text = owner.user.empty() ? "somebody" : owner.user;
   if (!owner.host.empty()) text += "@" + owner.host;
   if (!owner.program.empty()) text += ", " + owner.program;
   if (owner.pid != 0) text += ", pid " + std::to_string(owner.pid);
-  return text + " (lease " + blocker.lease + ")";
+  return text + " (lease " + lease + ")";
+}
+
+std::string who(const Blocker& blocker) {
+  return who(blocker.owner, blocker.lease);
 }
 
 std::string what_for(const Blocker& blocker) {
@@ -80,6 +85,20 @@ std::string on_one_line(std::string text) {
   return text;
 }
 
+// The lines that lead from a waiting process, through its nested jobs, to one of its blockers.
+std::string lead_in(const Blocker& blocker, size_t depth) {
+  const std::string indent(2 * depth, ' ');
+  std::string text;
+  for (const auto& job : later_fields<BlockerLists>(blocker).nested_jobs) {
+    const std::string lock = job.lock.empty() ? "" : " for " + in_quotes(job.lock);
+    text += indent + on_one_line("it runs a nested job" + lock + ": " + who(job.owner, job.lease));
+    text += "\n";
+  }
+  return text + indent + "that process is itself waiting, because\n";
+}
+
+void tell_all(const std::vector<Blocker>& blockers, size_t depth, std::string& text);
+
 void tell(const Blocker& blocker, size_t depth, std::string& text) {
   text += std::string(2 * depth, ' ') + on_one_line(line(blocker));
   if (blocker.kind == "holder" && !blocker.kept && blocker.remaining.count() > 0) {
@@ -87,10 +106,19 @@ void tell(const Blocker& blocker, size_t depth, std::string& text) {
   }
   if (blocker.seen) text += " (see above)";
   text += "\n";
-  if (!blocker.blockers.empty()) {
-    text += std::string(2 * depth + 2, ' ') + "that process is itself waiting, because\n";
+  tell_all(blocker.blockers, depth + 1, text);
+}
+
+// At depth 0, only the blockers of a lease's nested jobs need a lead-in.
+void tell_all(const std::vector<Blocker>& blockers, size_t depth, std::string& text) {
+  std::string previous;
+  for (const Blocker& blocker : blockers) {
+    const bool is_plain = depth == 0 && later_fields<BlockerLists>(blocker).nested_jobs.empty();
+    const std::string lines = is_plain ? "" : lead_in(blocker, depth);
+    if (lines != previous) text += lines;
+    previous = lines;
+    tell(blocker, is_plain ? 0 : depth + 1, text);
   }
-  for (const Blocker& next : blocker.blockers) tell(next, depth + 2, text);
 }
 
 }  // namespace
@@ -98,7 +126,7 @@ void tell(const Blocker& blocker, size_t depth, std::string& text) {
 std::string why_text(const Why& why) {
   if (why.blockers.empty()) return "nothing is in the way\n";
   std::string text;
-  for (const Blocker& blocker : why.blockers) tell(blocker, 0, text);
+  tell_all(why.blockers, 0, text);
   if (why.truncated) text += "... and more\n";
   return text;
 }

@@ -36,7 +36,7 @@ void add_why(Verbs& verbs) {
       verbs.add("why", "Show who is blocking a lock or a lease",
                 "Lists each blocking holder and waiter, with its age and reason. If a holder,\n"
                 "or a `lockctl run` nested in it, is waiting for another lock, the blockers of\n"
-                "that lock are listed too.\n"
+                "that lock are listed too, below the nested jobs that lead to them.\n"
                 "\nExamples:\n"
                 "  lockctl why billing/ledger\n"
                 "  lockctl why --lease 00000000000004d2");

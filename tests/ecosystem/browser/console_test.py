@@ -120,7 +120,7 @@ def test_it_follows_a_nested_job_as_why_does(browser, single):
         assert (outer, inner) == ("ledger", "schema")
         assert outer_holder.endswith(f":{job.pid}") and inner_holder.endswith(f":{migration.pid}")
         why = shell.run("why", "ledger").stdout
-        assert re.findall(r"pid (\d+)", why) == [str(job.pid), str(migration.pid)]
+        assert re.findall(r"pid (\d+).* holds ", why) == [str(job.pid), str(migration.pid)]
         assert text.index("waits for schema. Look there first.") < text.index("release-force")
 
 

@@ -154,3 +154,12 @@ def test_why_omits_a_hidden_lock_that_a_nested_job_waits_for(tmp_path):
         read = lockctl("--endpoints", cell.endpoints, *flags(ca.client("reader")), "-o", "json",
                        "why", "open")
         assert [each["blockers"] for each in json.loads(read.stdout)["blockers"]] == [[]]
+
+        root.object("acquire", "open/last", "--ttl", "5m")
+        inner = root.command("run", "open/last", "--", "true")
+        root.start("run", "open/first", "--", *root.command("run", HIDDEN + "2", "--", *inner))
+        root.wait_waiters("open/last")
+        assert HIDDEN in root.run("why", "open/first").stdout
+        read = lockctl("--endpoints", cell.endpoints, *flags(ca.client("reader")), "why",
+                       "open/first")
+        assert 'nested job for "open/last"' in read.stdout and HIDDEN not in read.stdout

@@ -186,6 +186,25 @@ TEST_CASE_FIXTURE(ExplainTest, "why: a job waits for whatever blocks its nested 
   CHECK_FALSE(table.explain_lock("x", 10).truncated);
 }
 
+TEST_CASE_FIXTURE(ExplainTest, "why: the chain of nested jobs is listed, unless it is too long") {
+  hold(b, lease_b, "y");
+  const LeaseId middle = job("middle", job("x"));
+  const LeaseId inner = job("y", middle);
+  const Explanation why = table.explain_lock("x", 10);
+  CHECK(why.blockers.at(0).chain == -1);
+  const auto& chain = why.chains.at(why.blockers.at(1).chain);
+  REQUIRE(chain.size() == 2);
+  CHECK((chain[0].lease == middle && chain[0].lock == "middle"));
+  CHECK((chain[1].lease == inner && chain[1].lock == "y"));
+
+  LeaseId deepest = job("deep");
+  for (int i = 0; i < 200; ++i) deepest = job("step" + std::to_string(i), deepest);
+  job("y", deepest);
+  const Explanation deep = table.explain_lock("deep", 10);
+  CHECK(deep.blockers.at(1).lock == "y");
+  CHECK(deep.chains.empty());
+}
+
 TEST_CASE_FIXTURE(ExplainTest, "why: a nested job doesn't wait for what blocks its caller") {
   hold(b, lease_b, "y");
   const LeaseId outer = job("x");
