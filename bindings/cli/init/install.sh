@@ -35,6 +35,31 @@ warn_of_another_host() {
     "If that is a mistake, see \"If a step fails\" in production.md." >&2
 }
 
+# A start completes only when the cell has a leader, which needs the other hosts. So this watches
+# the new daemon for 3 s, and fails if it exits in that time.
+restart_unit() {
+  old=$(systemctl show --property InvocationID holdfastd)
+  systemctl restart --no-block holdfastd || return
+  tenths_left=30
+  for _ in $(seq 1000); do
+    state=$(systemctl show --property InvocationID,Job,SubState holdfastd | sort | tr '\n' ' ')
+    case $state in
+      *" Job= SubState=running " | *" Job= SubState=reload"*) break ;;
+      *" Job= "*) return 1 ;;
+      "$old "*) ;;    # the old daemon is still stopping
+      *SubState=auto-restart*) return 1 ;;
+      *) [ $((tenths_left -= 1)) -gt 0 ] || break ;;
+    esac
+    sleep 0.1
+  done
+}
+
+report_failed_start() {
+  echo "install.sh: the files are in $etc, but holdfastd failed to start. Fix the cause in" \
+    "$etc/holdfastd.toml or on this host, and restart the service." >&2
+  exit 1
+}
+
 [ "$(id -u)" = 0 ] || refuse "run it as root"
 { command -v holdfastd && command -v lockctl && getent group holdfast; } >/dev/null ||
   refuse "install the packages holdfastd and lockctl first"
@@ -63,10 +88,10 @@ echo "$settings" | grep -q "^listen.*\"$socket\"" || echo "install.sh: warning: 
 [ -d $etc ] || install -d $etc
 install -m 640 -g holdfast ./*.key $etc
 install -m 644 ./*.crt holdfastd.toml $etc
-if [ -d /run/systemd/system ]; then
-  # A start ends only when the cell has a leader, and that needs the other hosts.
-  systemctl restart --no-block holdfastd
-else
-  service holdfastd restart
+if [ ! -d /run/systemd/system ]; then
+  service holdfastd restart || report_failed_start    # it prints the log's last lines
+elif ! restart_unit; then
+  journalctl --quiet --no-pager --lines 10 --unit holdfastd >&2 || true
+  report_failed_start
 fi
 echo "install.sh: the files are in $etc, and holdfastd starts with them."

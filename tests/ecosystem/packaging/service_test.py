@@ -188,6 +188,18 @@ def test_the_archives_setup_does_not_wait_for_a_quorum(host):
     assert host.shows("SubState") == "start"
 
 
+@pytest.mark.parametrize("http, status", [("127.0.0.1:7430", 0), ("127.0.0.1:7420", 1)],
+                         ids=["waits for the other hosts", "port in use"])
+def test_install_reports_a_daemon_that_exits_at_once(host, http, status):
+    host.run(f"""cd /var/tmp; echo >/etc/holdfast/holdfastd.toml
+                 lockctl init 127.0.0.1 127.0.0.2 127.0.0.3
+                 sed -i 's/^http = .*/http = "{http}"/' holdfast-cell/127.0.0.1/holdfastd.toml""")
+    done = host.attempt("sh /var/tmp/holdfast-cell/127.0.0.1/install.sh")
+    host.run("rm /etc/holdfast/*.crt /etc/holdfast/*.key")
+    assert done.returncode == status, done.stdout
+    assert ("failed to start" in done.stdout) == ("in use" in done.stdout) == (status == 1)
+
+
 @pytest.mark.parametrize("setting", ["Type=notify\nTimeoutStartSec=3", "WatchdogSec=3"])
 def test_the_drop_in_of_the_election_guide_stops_a_restart_loop(host, setting):
     unit, override = pages.blocks_of("docs/election.md", "ini")
