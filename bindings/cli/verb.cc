@@ -79,6 +79,12 @@ CellOptions Context::cell_options() const {
   return options;
 }
 
+Cell Context::connect_with_default_timeout(std::chrono::milliseconds timeout) const {
+  CellOptions options = cell_options();
+  if (!globals.timeout_was_typed) options.request_timeout = timeout;
+  return Cell::connect(options);
+}
+
 Variables Context::cell_variables() const {
   // The program may change its directory.
   const auto whole = [](const std::string& path) {

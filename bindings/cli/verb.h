@@ -34,6 +34,8 @@ struct Context {
 
   CellOptions cell_options() const;
   Cell connect() const { return Cell::connect(cell_options()); }
+  // For requests that take longer than most. An explicit --timeout still applies.
+  Cell connect_with_default_timeout(std::chrono::milliseconds timeout) const;
   // The endpoints and TLS files that connect() uses, as variables for another program. Without
   // them that program would look for a cell by itself, and might find another one.
   Variables cell_variables() const;

@@ -44,9 +44,7 @@ Named parse_named(const std::string& text) {
 // A change of voters takes several writes in a row (P9). On slow disks, it would exceed the default
 // timeout even though ordinary requests don't.
 Cell connect_for_voter_change(const Context& context) {
-  CellOptions options = context.cell_options();
-  if (!context.globals.timeout_was_typed) options.request_timeout = kVoterChangeTimeout;
-  return Cell::connect(options);
+  return context.connect_with_default_timeout(kVoterChangeTimeout);
 }
 
 void print(Context& context, const Membership& membership) {
@@ -87,14 +85,6 @@ void remind_of_ban(const Context& context, const CellStatus& before, uint64_t id
                   certificate));
 }
 
-// -- replace --------------------------------------------------------------------------------------
-
-struct ReplaceOptions {
-  uint64_t old = 0;
-  std::string named;
-  std::optional<milliseconds> wait;
-};
-
 // Makes a change as soon as it isn't refused any more; tells on stderr why not, whenever that
 // changes. It also retries after a timeout, since a change takes several writes in a row.
 template <class Change>
@@ -121,6 +111,14 @@ Membership change_when_ready(Context& context, steady_clock::time_point until,
     poll(nullptr, 0, static_cast<int>(kStep.count()));
   }
 }
+
+// -- replace --------------------------------------------------------------------------------------
+
+struct ReplaceOptions {
+  uint64_t old = 0;
+  std::string named;
+  std::optional<milliseconds> wait;
+};
 
 // The configuration doesn't record whether a removed node voted, but the history does, in the notes
 // of lockcore/node/member_changes.cc. False if the history doesn't reach back to the node's
@@ -286,24 +284,40 @@ void add_named(Verbs& verbs, CLI::App* group, const char* name, const char* desc
   });
 }
 
-void promote_node(Context& context, uint64_t id) {
-  print(context, connect_for_voter_change(context).promote_member(id));
+struct ByIdOptions {
+  uint64_t id = 0;
+  std::optional<milliseconds> wait;
+};
+
+// Without -w, there is only one attempt.
+template <class Change>
+Membership change_within(Context& context, std::optional<milliseconds> wait, const Change& change) {
+  return wait ? change_when_ready(context, steady_clock::now() + *wait, change) : change();
 }
 
-void remove_node(Context& context, uint64_t id) {
+void promote_node(Context& context, const ByIdOptions& options) {
+  Cell cell = connect_for_voter_change(context);
+  print(context,
+        change_within(context, options.wait, [&] { return cell.promote_member(options.id); }));
+}
+
+void remove_node(Context& context, const ByIdOptions& options) {
   Cell cell = connect_for_voter_change(context);
   const CellStatus before = cell.status();
-  print(context, cell.remove_member(id));
-  remind_of_ban(context, before, id);
+  print(context,
+        change_within(context, options.wait, [&] { return cell.remove_member(options.id); }));
+  remind_of_ban(context, before, options.id);
 }
 
 void add_by_id(Verbs& verbs, CLI::App* group, const char* name, const char* description,
-               const char* details, void (*change)(Context&, uint64_t)) {
-  auto id = std::make_shared<uint64_t>(0);
+               const char* details, void (*change)(Context&, const ByIdOptions&)) {
+  auto options = std::make_shared<ByIdOptions>();
   CLI::App* app = verbs.add_under(group, name, description, details);
-  add_count(app, "ID", *id, 1, UINT32_MAX, "The node's id").type_name("").required();
-  verbs.on(app, [id, change](Context& context) {
-    change(context, *id);
+  add_count(app, "ID", options->id, 1, UINT32_MAX, "The node's id").type_name("").required();
+  add_duration(app, "-w,--wait", options->wait,
+               "How long to retry if the cell isn't ready for the change (default: don't retry)");
+  verbs.on(app, [options, change](Context& context) {
+    change(context, *options);
     return kExitDone;
   });
 }
@@ -326,9 +340,10 @@ void add_member(Verbs& verbs) {
             "  lockctl member add 4=10.0.0.4:7420",
             &Cell::add_member);
   add_by_id(verbs, group, "promote", "Make a learner a voter, once it has caught up",
-            "Fails if the learner hasn't joined yet or lags too far behind the leader.\n"
+            "Fails if the learner hasn't joined yet or lags too far behind the leader, unless\n"
+            "you wait for it with -w.\n"
             "\nExample:\n"
-            "  lockctl member promote 4",
+            "  lockctl member promote 4 -w 10m",
             promote_node);
   add_by_id(verbs, group, "remove", "Remove a node; a leader transfers leadership first",
             "The node's ID can never be reused. Fails if too few of the remaining voters are\n"

@@ -11,6 +11,10 @@
 namespace holdfast::cli {
 namespace {
 
+// Above the 10 s after which a node aborts a query (lockcore/store/sql_guard.h), so that the user
+// sees that limit instead of a timeout.
+constexpr std::chrono::seconds kSqlTimeout{15};
+
 std::string cell_text(const SqlValue& value) {
   if (const auto* number = std::get_if<int64_t>(&value)) return std::to_string(*number);
   if (const auto* real = std::get_if<double>(&value)) {
@@ -42,7 +46,7 @@ bool has_decimal_lease(const SqlRows& found) {
 }
 
 int sql(Context& context, const std::string& query) {
-  const SqlRows found = context.connect().sql(query);
+  const SqlRows found = context.connect_with_default_timeout(kSqlTimeout).sql(query);
   if (context.globals.json) {
     for (const auto& row : found.rows) context.out.line(to_json(found.columns, row));
   } else {
@@ -78,7 +82,8 @@ void add_sql(Verbs& verbs) {
       "Runs one read-only SELECT on the first reachable node, even without a majority;\n"
       "choose the node with --endpoints. The tables are leases, locks, holds, waiters,\n"
       "keys, events, client, event_owner and meta. Secrets read as NULL. -o json prints one\n"
-      "object per row, with integers as strings.\n\n"
+      "object per row, with integers as strings. A query may take 10s, and --timeout\n"
+      "defaults to 15s.\n\n"
       "The tables store lease IDs as decimal numbers, and values as blobs. The views\n"
       "shown_leases, shown_locks, shown_holds, shown_waiters, shown_keys and shown_events\n"
       "have IDs in hex and values as text, like other commands. To convert them yourself,\n"

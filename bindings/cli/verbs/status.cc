@@ -1,6 +1,8 @@
 // lockctl status: the cell's nodes, who leads, who lags.
 #include <algorithm>
+#include <chrono>
 #include <memory>
+#include <thread>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -17,6 +19,11 @@
 
 namespace holdfast::cli {
 namespace {
+
+// Faults take a few seconds to detect, and an idle node tests its disk only when it is asked for
+// its status. So --wait-for-spare polls for ten seconds.
+constexpr std::chrono::seconds kSpareInterval{1};
+constexpr int kSpareReports = 11;
 
 // These columns fit into 80, unless the addresses are long.
 Table short_table(const CellStatus& status) {
@@ -79,6 +86,103 @@ void tell_location(const Context& context) {
                   location.tls.cert.empty() ? "no certificate" : shown(location.tls.cert)));
 }
 
+struct Report {
+  CellStatus status;
+  int64_t asked_ms = 0;
+  std::optional<base::CellId> pinned;  // cell:ID in the endpoints
+
+  bool is_of_wrong_cell() const {
+    return pinned && !status.cell.empty() &&
+           !base::are_kin(*pinned, base::CellId{std::stoull(status.cell, nullptr, 16)});
+  }
+};
+
+Report ask_for_report(const Context& context) {
+  const int64_t asked_ms = wall_now_ms();
+  // Without cell:ID, so that a stray node is shown too.
+  CellOptions options = context.cell_options();
+  const Location location = locate(options);
+  const auto [addresses, named] = rpc::later_fields<rpc::Endpoints>(location);
+  options.endpoints = addresses;
+  options.tls = location.tls;
+  options.key_may_be_readable = location.key_may_be_readable;
+  return {Cell::connect(options).status(), asked_ms, named};
+}
+
+// Why no node may be stopped, or an empty string if one may.
+std::string why_no_spare(const CellStatus& status) {
+  if (leader_of(status) == 0) return "the cell has no leader";
+  if (status.may_fail > 0) return "";
+  const std::vector<Finding> findings = findings_of(status);
+  const bool has_cause = !findings.empty() && findings.front().severity != "note";
+  return "no more nodes may fail" + (has_cause ? " [" + findings.front().code + "]" : "");
+}
+
+// Returns the last of kSpareReports consecutive reports in which a node may fail. Waiting can't fix
+// the endpoints, so a report of the wrong cell, or of several, is returned at once and fails later.
+Report wait_for_spare(const Context& context, std::optional<std::chrono::milliseconds> limit) {
+  const auto began = std::chrono::steady_clock::now();
+  std::string told;
+  for (int in_a_row = 0;; std::this_thread::sleep_for(kSpareInterval)) {
+    std::string obstacle;
+    try {
+      Report report = ask_for_report(context);
+      if (report.is_of_wrong_cell() || !report.status.others.empty()) return report;
+      obstacle = why_no_spare(report.status);
+      in_a_row = obstacle.empty() ? in_a_row + 1 : 0;
+      if (in_a_row == kSpareReports) return report;
+    } catch (const Error& error) {
+      if (!is_outage(error)) throw;
+      obstacle = error.what();
+      in_a_row = 0;
+    }
+    if (limit && std::chrono::steady_clock::now() - began >= *limit) {
+      throw Failure(
+          kExitTimeout, "timeout",
+          fmt::format("after {}, it is not safe to stop a node: {}", format_duration(*limit),
+                      obstacle.empty() ? "one may fail, but not yet for 10s in a row" : obstacle));
+    }
+    if (!obstacle.empty() && obstacle != told) note_unless_quiet(context, "waiting: " + obstacle);
+    told = obstacle;
+  }
+}
+
+struct StatusOptions {
+  bool check = false;
+  bool wait_for_spare = false;
+  std::optional<std::chrono::milliseconds> wait;
+};
+
+int show_status(Context& context, const StatusOptions& options) {
+  if (options.wait && !options.wait_for_spare) throw UsageError("-w needs --wait-for-spare");
+  if (context.globals.verbose) tell_location(context);
+  const Report report =
+      options.wait_for_spare ? wait_for_spare(context, options.wait) : ask_for_report(context);
+  const CellStatus& status = report.status;
+  if (context.globals.json) {
+    context.out.line(to_json(status));
+  } else {
+    print_cells(context.out, status,
+                [&](const CellStatus& cell) { print_status(context, cell, report.asked_ms); });
+  }
+  require_one_cell(context.out, status);
+  if (report.is_of_wrong_cell()) {
+    context.out.flush();
+    throw Failure(kExitUnreachable, "unavailable",
+                  fmt::format("the nodes belong to cell {}, but the endpoints specify cell {:016x}",
+                              status.cell, report.pinned->value));
+  }
+  const auto is_note = [](const Finding& finding) { return finding.severity == "note"; };
+  if (options.check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;
+  if (leader_of(status) == 0) {
+    context.out.flush();
+    throw Failure(kExitUnreachable, "unavailable",
+                  "no node leads the cell at the moment: try again in a few seconds, and check "
+                  "that a majority of the nodes are running and can reach each other");
+  }
+  return kExitDone;
+}
+
 }  // namespace
 
 void add_status(Verbs& verbs) {
@@ -95,47 +199,16 @@ void add_status(Verbs& verbs) {
                 "highest feature level that a node supports; `member upgrade` raises the cell's\n"
                 "level, which is in the first line. Administrators also see LOG and STATE, the\n"
                 "sizes of a node's databases, and FREE, its free disk space.\n"
-                "\nExample:\n"
-                "  lockctl status -o json");
-  auto check = std::make_shared<bool>(false);
-  add_flag(app, "--check", *check, "Exit 1 if any finding is critical or a warning");
-  verbs.on(app, [check](Context& context) {
-    if (context.globals.verbose) tell_location(context);
-    const int64_t asked_ms = wall_now_ms();
-    // Without cell:ID, so that a stray node is shown too.
-    CellOptions options = context.cell_options();
-    const Location location = locate(options);
-    const auto [addresses, named] = rpc::later_fields<rpc::Endpoints>(location);
-    options.endpoints = addresses;
-    options.tls = location.tls;
-    options.key_may_be_readable = location.key_may_be_readable;
-    const CellStatus status = Cell::connect(options).status();
-    const uint64_t leader = leader_of(status);
-    if (context.globals.json) {
-      context.out.line(to_json(status));
-    } else {
-      print_cells(context.out, status,
-                  [&](const CellStatus& cell) { print_status(context, cell, asked_ms); });
-    }
-    require_one_cell(context.out, status);
-    if (named && !status.cell.empty() &&
-        !base::are_kin(*named, base::CellId{std::stoull(status.cell, nullptr, 16)})) {
-      context.out.flush();
-      throw Failure(
-          kExitUnreachable, "unavailable",
-          fmt::format("the nodes belong to cell {}, but the endpoints specify cell {:016x}",
-                      status.cell, named->value));
-    }
-    const auto is_note = [](const Finding& finding) { return finding.severity == "note"; };
-    if (*check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;
-    if (leader == 0) {
-      context.out.flush();
-      throw Failure(kExitUnreachable, "unavailable",
-                    "no node leads the cell at the moment: try again in a few seconds, and check "
-                    "that a majority of the nodes are running and can reach each other");
-    }
-    return kExitDone;
-  });
+                "\nExamples:\n"
+                "  lockctl status -o json\n"
+                "  lockctl status --wait-for-spare -w 10m && systemctl stop holdfastd");
+  auto options = std::make_shared<StatusOptions>();
+  add_flag(app, "--check", options->check, "Exit 1 if any finding is critical or a warning");
+  add_flag(app, "--wait-for-spare", options->wait_for_spare,
+           "First wait until one more node may fail, for 10s in a row");
+  add_duration(app, "-w,--wait", options->wait,
+               "With --wait-for-spare: exit 75 after this time (default: no limit)");
+  verbs.on(app, [options](Context& context) { return show_status(context, *options); });
 }
 
 }  // namespace holdfast::cli

@@ -181,8 +181,7 @@ def test_maintenance_stops_a_node_only_while_the_cell_can_spare_one(tmp_path):
         token = json.loads(hosts.run("lockctl -o json acquire kept --ttl 1h"))["token"]
 
         hosts.run("systemctl stop holdfastd", "lock3")
-        gives_up = "sleep() { [ $((++polls)) -lt 20 ] || exit 3; }\n"
-        assert hosts.attempt(gives_up + TAKE_OUT).returncode == 3
+        assert hosts.attempt(TAKE_OUT.replace("spare", "spare -w 15s")).returncode == 75
         hosts.run("service holdfastd status", "lock2")
         hosts.run("systemctl start holdfastd", "lock3")
 

@@ -384,7 +384,13 @@ def test_why_follows_nested_jobs(shell):
     (outer,) = why["blockers"]
     assert [each["lease"] for each in outer["blockers"]] == [culprit["lease"]]
     assert re.findall('holds "(.*?)"', why["text"]) == ["nested/ledger", "nested/schema"]
-    assert 'holds "nested/schema"' in shell.run("why", "--lease", outer["lease"]).stdout
+    (step_holder,) = shell.holders("nested/step")
+    (waiter,) = shell.object("show", "nested/schema")["waiters"]
+    chain = [(lock, str(claim["owner"]["pid"]), claim["lease"])
+             for lock, claim in (("nested/step", step_holder), ("nested/schema", waiter))]
+    for text in why["text"], shell.run("why", "--lease", outer["lease"]).stdout:
+        assert re.findall(r'nested job for "(.*)": .*pid (\d+) \(lease (\w+)\)', text) == chain
+        assert re.search(r'\)\n *that process is itself waiting.*\n.* holds "nested/schema"', text)
     shell.run("lease", "close", culprit["lease"])
     assert job.wait(30) == 0
 
@@ -418,6 +424,15 @@ def test_sql_asks_the_record_and_changes_nothing(cell, shell):
     assert refused.returncode == DENIED and error_of(refused)["code"] == "permissionDenied"
     assert shell.code("sql", "SELECT * FROM nothing") == USAGE
     shell.run("lease", "close", got["lease"])
+
+
+def test_sql_reports_the_time_limit_unless_the_timeout_is_shorter(shell):
+    # Each step is slow, so the query runs out of time before it runs out of steps.
+    endless = ("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
+               "SELECT sum(length(hex(zeroblob(10000 + i % 2)))) FROM n")
+    done = shell.run("-o", "json", "sql", endless)
+    assert done.returncode == 73 and "sqlSeconds" in done.stderr, done.stderr
+    assert "in time" in shell.run("--timeout", "500ms", "sql", endless).stderr
 
 
 # -- elections -------------------------------------------------------------------------------------
