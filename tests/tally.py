@@ -9,8 +9,9 @@ doctest and pytest say how many cases they ran; any other program counts as one.
 fails without naming a failed case (a crash, a timeout, a sanitizer's report) adds one failure.
 A log that is missing or empty is a failure too, and so is a program that selected no case: nothing
 ran. A case that can't run here prints a line `skipped: CASE: REASON`; tests/conftest.py does so for
-pytest, tests/harness/skip.h for doctest. In CI with all of root's rights, a case that "needs root"
-and was skipped is a failure. Lines that begin with `retried: ` are repeated.
+pytest, tests/harness/skip.h for doctest. In CI, a skip for a missing program is a failure, and so
+is one that "needs root" if CI has all of root's rights. Lines that begin with `retried: ` are
+repeated.
 """
 
 import json
@@ -127,6 +128,10 @@ def main(paths, not_run=""):
         needless = [line for line in skipped if abilities.DENIED in line]
         failures += [f"skipped, although this process has the rights: {line}" for line in needless]
         failed += len(needless)
+    if os.environ.get("HOLDFAST_CI"):
+        lacking = [line for line in skipped if abilities.lacks_program(line)]
+        failures += [f"skipped, although CI must install what it needs: {line}" for line in lacking]
+        failed += len(lacking)
     for line in skipped:
         print("skipped:", line)
     for end in log_ends:

@@ -42,6 +42,9 @@ FILES = {"loop devices": "/dev/loop-control", "TUN devices": "/dev/net/tun",
 # Debian has these programs, and packaging/environment.yml doesn't.
 TOOLS = {"faketime", "mandoc", "ss"}
 DENIED = "needs root"  # how the reason for a failed trial begins, also in doctest's cases
+# The reasons for a skip that ./dev can't remove. debian-packages.txt says why PostgreSQL is one.
+NOT_INSTALLABLE = (DENIED, "this machine has no", "needs a clone", "needs the git history",
+                   "needs writable cgroup", "needs threadsanitizer", "postgresql")
 CAP_NET_ADMIN, CAP_SYS_PTRACE, CAP_SYS_ADMIN = 12, 19, 21
 
 
@@ -57,6 +60,12 @@ def why_not(ability: str) -> str:
                                stdin=subprocess.DEVNULL, text=True, check=False)
     said = tried.stderr.strip().rpartition("\n")[2]
     return f"{DENIED}'s rights, for {ability}: {said}" if tried.returncode else ""
+
+
+def lacks_program(skip: str) -> bool:
+    """Whether a line `CASE: REASON` reports a missing program or library, which ./dev installs."""
+    is_missing = re.search(r": needs |(is not|isn't) installed| is missing", skip)
+    return bool(is_missing) and not any(words in skip.lower() for words in NOT_INSTALLABLE)
 
 
 def is_privileged() -> bool:

@@ -128,6 +128,18 @@ def test_ci_fails_if_a_right_that_it_has_was_the_reason_to_skip(tmp_path, monkey
     assert status == ("root" in reason and abilities.is_privileged())
 
 
+@pytest.mark.parametrize("reason, status", [
+    ("needs busybox and tini", 1), ("needs Debian's python3-tooz", 1), ("spin is not installed", 1),
+    ("needs the git history", 0), ("needs TUN devices: this machine has no /dev/net/tun", 0)])
+def test_ci_fails_if_a_missing_program_was_the_reason_to_skip(tmp_path, monkeypatch, reason,
+                                                              status):
+    entry = {"result": "SKIP", "stdout": reason}
+    monkeypatch.delenv("HOLDFAST_CI", raising=False)
+    assert tally(tmp_path / "elsewhere", entry)[1] == 0
+    monkeypatch.setenv("HOLDFAST_CI", "1")
+    assert tally(tmp_path, entry)[1] == status
+
+
 def test_a_case_that_hangs_is_named_with_its_line(tmp_path):
     (tmp_path / "conftest.py").write_bytes((TESTS / "conftest.py").read_bytes())
     (tmp_path / "x_test.py").write_text(
