@@ -25,6 +25,15 @@ def refusal(cell, *change):
     return error["message"]
 
 
+def refusal_by_informed_leader(cell, *change):
+    """A leader with a hung disk resigns, and the next counts a member as silent until it responds.
+    Every attempt must be refused, but this returns the reason of a leader that has heard all."""
+    def informed():
+        message = refusal(cell, *change)
+        return "does not answer" not in message and message
+    return wait_for(informed, "the leader has heard from every member", 60)
+
+
 def write(cell):
     done = cell.lockctl("--timeout", "30s", "key", "put", "a", "b", timeout=60)
     assert done.returncode == 0, done.stderr
@@ -48,7 +57,8 @@ def test_only_the_node_with_the_hung_disk_can_be_removed(role, load):
         set_sync_ms(cell, [hung], FOR_EVER)
         if load == "busy":
             write(cell)
-        assert f"node {hung} has a stalled disk" in refusal(cell, "remove", removed)
+        message = refusal_by_informed_leader(cell, "remove", removed)
+        assert f"node {hung} has a stalled disk" in message
         write(cell)
         cell.change("--timeout", "30s", "member", "remove", hung)
         write(cell)
