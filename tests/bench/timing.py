@@ -1,5 +1,6 @@
 """How long a call or a program takes, and the least time that this machine needs for a pair."""
 
+import concurrent.futures
 import dataclasses
 import os
 import pathlib
@@ -7,11 +8,13 @@ import socket
 import statistics
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Sequence
 
 FRAME_BYTES = 24 + 4096  # of SQLite's WAL: the log writes at least one for a batch
 MESSAGE_BYTES = 128
+QUORUM = 2
 TRIES = 500
 
 
@@ -52,9 +55,17 @@ def measure_floor(directory: pathlib.Path) -> Floor:
 
 
 def synced_write_us(directory: pathlib.Path) -> float:
+    """While a second file is synced too, because the nodes of a quorum share this disk."""
+    directory.mkdir(parents=True, exist_ok=True)
+    start = threading.Barrier(QUORUM, timeout=60)
+    with concurrent.futures.ThreadPoolExecutor(QUORUM) as pool:
+        writers = [pool.submit(synced_writes, directory, start) for _ in range(QUORUM)]
+    return statistics.median(taken for writer in writers for taken in writer.result()) * 1e6
+
+
+def synced_writes(directory: pathlib.Path, start: threading.Barrier) -> list[float]:
     """As the log does it: frame after frame, in a file that has its blocks already."""
     frame = os.urandom(FRAME_BYTES)
-    directory.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryFile(dir=directory) as file:
         offsets = range(0, TRIES * FRAME_BYTES, FRAME_BYTES)
         # One large write would make large pages in the cache, and each sync would write more.
@@ -66,7 +77,8 @@ def synced_write_us(directory: pathlib.Path) -> float:
             os.pwrite(file.fileno(), frame, offset)
             os.fdatasync(file.fileno())
 
-        return statistics.median(seconds(lambda: write(offset)) for offset in offsets) * 1e6
+        start.wait()
+        return [seconds(lambda: write(offset)) for offset in offsets]
 
 
 def round_trip_us() -> float:
