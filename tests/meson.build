@@ -58,6 +58,7 @@ endforeach
 suite_instead = {
   'tests/ecosystem/packages/java_virtual_threads_test.py': 'long',
   'tests/ecosystem/packages/newest_runtimes_test.py': 'long',
+  'tests/ecosystem/packages/oldest_node_test.py': 'long',
   'tests/model/leases_test.py': 'long',
   'tests/sim/compilers_test.py': 'long',
   'tests/sim/seeds.cc, fresh ones': 'long',
