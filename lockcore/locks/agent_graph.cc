@@ -5,10 +5,12 @@
 namespace holdfast::locks {
 namespace {
 
-// Computes never_served() by simulating the grants. All agents start as stuck, and an agent is
-// freed once all its waits are served. A cursor walks through one lock's claims, and serves the
-// waiters that it reaches. It pauses at a stuck agent's claim that blocks those waiters, and
-// resumes when that agent is freed.
+// Computes never_served() by simulating the grants. An agent is a thread, task or script that holds
+// and waits for locks, and a wait is served when the simulation grants it. All agents start as
+// stuck. Once all of an agent's waits are served, it is freed, and counts as releasing its locks.
+//
+// A cursor walks through one lock's holds and waits, and serves the waiters that it reaches. It
+// pauses at a stuck agent's claim that blocks those waiters, and resumes when that agent is freed.
 class Unblocking {
  public:
   Unblocking(const std::vector<Agent>& agents, WaitIndex& index) {

@@ -20,8 +20,9 @@ class Leftovers {
   Leftovers(const Context& context, ProcessTree& tree, LeftoverPolicy policy)
       : context_(context), tree_(tree), policy_(policy) {}
 
-  // Call it as soon as CMD exits, because a reader that has closed its input can't be recognized
-  // any more. Returns whether there are leftovers to wait for.
+  // Call this as soon as CMD exits. It looks for leftovers that read CMD's output from a pipe
+  // (pipe_readers.h), and can't recognize one that has already closed that pipe. Returns whether
+  // there are leftovers to wait for.
   bool begin(JobEnd job);
   void cut_short() { job_ = JobEnd::cut_short; }
   bool is_cut_short() const { return job_ == JobEnd::cut_short; }
