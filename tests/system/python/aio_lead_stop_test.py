@@ -20,8 +20,12 @@ def in_loop(test):
     @functools.wraps(test)
     def run(**fixtures):
         async def main():
-            async with asyncio.timeout(PATIENCE_S):
-                await test(**fixtures)
+            try:
+                async with asyncio.timeout(PATIENCE_S):
+                    await test(**fixtures)
+            finally:
+                if "work" in fixtures:  # after a failure, asyncio.run() would wait for it forever
+                    fixtures["work"].may_return.set()
             await asyncio.sleep(0)  # a cancelled task ends at its next step
             assert asyncio.all_tasks() == {asyncio.current_task()}
         asyncio.run(main())
@@ -60,6 +64,11 @@ def fixture_connection(local):
     asyncio.run(connection.close())
 
 
+@pytest.fixture(name="work")
+def fixture_work():
+    return StubbornWork()
+
+
 @pytest.fixture(name="stop")
 def fixture_stop():
     return asyncio.Event()
@@ -72,8 +81,8 @@ def fixture_lead(connection, name, stop):
 
 
 @in_loop
-async def test_stop_cancels_once_and_lead_waits_for_the_work(lead, stop, connection, name, caplog):
-    leading = lead(work := StubbornWork())
+async def test_stop_cancels_once_and_waits_for_the_work(lead, work, stop, connection, name, caplog):
+    leading = lead(work)
     grant = await work.grants.get()
     await asyncio.sleep(0)
     assert not grant.should_stop
@@ -87,8 +96,8 @@ async def test_stop_cancels_once_and_lead_waits_for_the_work(lead, stop, connect
 
 
 @in_loop
-async def test_each_cancellation_of_the_caller_reaches_the_work(lead, connection, name, caplog):
-    leading = lead(work := StubbornWork())
+async def test_each_cancellation_of_the_caller_is_passed_on(lead, work, connection, name, caplog):
+    leading = lead(work)
     grant = await work.grants.get()
     for _ in range(3):
         leading.cancel()
@@ -101,8 +110,8 @@ async def test_each_cancellation_of_the_caller_reaches_the_work(lead, connection
 
 
 @in_loop
-async def test_a_loss_and_a_later_stop_each_cancel_once(lead, stop, local):
-    leading = lead(work := StubbornWork())
+async def test_a_loss_and_a_later_stop_each_cancel_once(lead, work, stop, local):
+    leading = lead(work)
     local.expire(await work.grants.get())
     await work.expect_one_cancellation()
     stop.set()

@@ -115,7 +115,8 @@ def test_a_forked_child_should_stop_but_is_not_overdue(python, name, prelude):
         stop = threading.Event()
         holdfast.connect().lead({name!r}, b"", work, stop=stop, ttl={TTL})""")
     printed, logged = process.communicate(timeout=60)
-    assert printed == "child True\nparent False\n" and OVERDUE not in logged, logged
+    assert printed == "child True\nparent False\n" and "Traceback" not in logged, logged
+    assert OVERDUE not in logged
 
 
 def test_killing_the_greenlet_is_a_shutdown(python, name):
