@@ -48,8 +48,8 @@ Router::Router(const std::vector<std::string>& endpoints, base::Random& random, 
 // -- what is known --------------------------------------------------------------------------------
 
 ConnectionId Router::leader() const {
-  if (leader_ == kNoNode || !endpoints_[leader_].is_up()) return 0;
-  const Endpoint& endpoint = endpoints_[leader_];
+  if (!view_.is_following() || !endpoints_[view_.followed()].is_up()) return 0;
+  const Endpoint& endpoint = endpoints_[view_.followed()];
   const bool is_shown = endpoint.is_identified() && endpoint.cell().id == cell_.id;
   return is_shown || HF_MUTANT(hint_followed_unasked) ? endpoint.connection() : 0;
 }
@@ -73,14 +73,14 @@ bool Router::counts(uint32_t index) const {
 }
 
 const Connection* Router::presumed_connection() const {
-  if (leader() != 0) return endpoints_[leader_].current();
-  if (doubted_ == kNoNode) return nullptr;
-  const Endpoint& doubted = endpoints_[doubted_];
+  if (leader() != 0) return endpoints_[view_.followed()].current();
+  if (!view_.is(View::kDoubted)) return nullptr;
+  const Endpoint& doubted = endpoints_[view_.doubted()];
   return doubted.overdue() != nullptr ? doubted.overdue() : doubted.current();
 }
 
 const std::string& Router::presumed_address() const {
-  return endpoints_[leader() != 0 ? leader_ : doubted_].address;
+  return endpoints_[leader() != 0 ? view_.followed() : view_.doubted()].address;
 }
 
 ConnectionId Router::presumed_leader() const {
@@ -136,7 +136,7 @@ std::string Router::condition_of(const Endpoint& endpoint, Instant now) const {
 }
 
 std::optional<Failure> Router::refusal() const {
-  if (leader_ != kNoNode) return std::nullopt;
+  if (view_.is_following()) return std::nullopt;
   if (sees_two_cells_) return Failure{Code::unavailable, objection_};
   if (named_ != kNoNode && endpoints_[named_].failures.refusal) {
     return endpoints_[named_].failures.refusal;
@@ -209,7 +209,6 @@ uint32_t Router::find_and_keep(uint64_t id, const std::string& address, uint64_t
 }
 
 void Router::learn_members() {
-  members_known_ = true;
   if (cell_.members.empty() || cell_.config_version < config_version_) return;
   config_version_ = cell_.config_version;
   for (size_t i = configured_; i < endpoints_.size(); ++i) endpoints_[i].keep = false;
@@ -231,7 +230,8 @@ void Router::fail(uint32_t index, const std::string& why, Instant now, bool kept
   // Jitter: clients that lost the same node don't come back in step.
   const auto jitter = static_cast<int64_t>(random_.below(static_cast<uint64_t>(backoff.ns / 2)));
   endpoint.failures.retry_at = now + Duration{backoff.ns / 2 + jitter};
-  if (index == leader_ || (index == doubted_ && endpoint.overdue() == nullptr)) lose_leader();
+  const bool is_doubted_gone = index == view_.doubted() && endpoint.overdue() == nullptr;
+  if (index == view_.followed() || is_doubted_gone) lose_leader();
 }
 
 void Router::close_all(Effects& fx) {
@@ -255,11 +255,12 @@ void Router::on_connected(ConnectionId connection, Instant now, Route route) {
   endpoint.current()->seen.patience.on_heard(now);
   endpoint.failures.backoff = {};
   endpoint.failures.last_error.clear();
-  if (*index == leader_) monitor_.on_connected(now);
+  const bool is_followed = *index == view_.followed();
+  if (is_followed) monitor_.on_connected(now);
   const bool has_rival = endpoint.overdue() != nullptr || !endpoint.racing().empty();
   // Identify a standby connection now, so that follow_report() can use it after a failover.
   const bool is_standby = endpoint.current()->waits_for_naming;
-  if (*index == leader_ || seeking_ || has_rival || is_standby) questions_.push_back({*index});
+  if (is_followed || seeking_ || has_rival || is_standby) questions_.push_back({*index});
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
@@ -288,8 +289,8 @@ void Router::on_not_leader(ConnectionId connection, const base::Error& error, In
   lose_leader();
   take_hint(number_in(error, "leaderId").value_or(0), detail_of(error, "leader").value_or(""), now,
             fx);
-  if (leader_ == before) lose_leader();
-  if (leader_ != kNoNode && leader() == 0) ask_leader();  // for its cell
+  if (view_.followed() == before) lose_leader();
+  if (view_.is_following() && leader() == 0) ask_leader();  // for its cell
 }
 
 void Router::take_hint(uint64_t id, const std::string& address, Instant now, Effects& fx) {
@@ -303,15 +304,13 @@ void Router::take_hint(uint64_t id, const std::string& address, Instant now, Eff
 }
 
 void Router::follow(uint32_t node, Instant now) {
-  leader_ = node;
-  doubted_ = kNoNode;
-  members_known_ = false;
+  view_ = {endpoints_[node].current()->is_waiting() ? View::kReported : View::kHinted, node};
   seeking_ = false;
   monitor_.start(now);
 }
 
 void Router::lose_leader() {
-  leader_ = doubted_ = kNoNode;
+  view_ = {};
   monitor_.stop();
 }
 
@@ -333,7 +332,7 @@ void Router::on_answer(ConnectionId connection, Duration took, Instant now) {
   if (connection != leader()) return;
   monitor_.on_heard(now);
   hops_ = 0;
-  if (!members_known_) ask_leader();
+  if (view_.is(View::kHinted)) ask_leader();
 }
 
 void Router::on_progress(ConnectionId connection, Instant now) {
@@ -347,9 +346,9 @@ void Router::on_progress(ConnectionId connection, Instant now) {
 void Router::doubt_leader() {
   if (leader() == 0) return;
   ask_leader();
-  const uint32_t silent = leader_;
+  const uint32_t silent = view_.followed();
   lose_leader();
-  doubted_ = silent;
+  view_ = {View::kDoubted, silent};
 }
 
 void Router::on_config(uint64_t version) {
@@ -358,17 +357,16 @@ void Router::on_config(uint64_t version) {
 }
 
 void Router::ask_leader() {
-  const Connection& current = *endpoints_[leader_].current();
-  // After follow_report(), the long poll is still due, and a ping would only lengthen the queue.
-  if (current.asked || (current.is_waiting() && !members_known_)) return;
-  if (std::ranges::count(questions_, leader_, &Question::node) == 0)
-    questions_.push_back({leader_});
+  const uint32_t index = view_.followed();
+  // A reported leader owes a status already, and a ping would only lengthen its queue.
+  if (endpoints_[index].current()->asked || view_.is(View::kReported)) return;
+  if (std::ranges::count(questions_, index, &Question::node) == 0) questions_.push_back({index});
 }
 
 // How long a hint is believed whose node hasn't shown its cell yet.
 Instant Router::hint_until() const {
-  if (leader_ == kNoNode || leader() != 0) return kNever;
-  const Endpoint& hinted = endpoints_[leader_];
+  if (!view_.is_following() || leader() != 0) return kNever;
+  const Endpoint& hinted = endpoints_[view_.followed()];
   if (hinted.is_connecting()) return hinted.patience().heard_at() + kConnectTimeout;
   return monitor_.heard_at() + kPatience;
 }
@@ -376,7 +374,7 @@ Instant Router::hint_until() const {
 void Router::on_timer(const Load& load, Instant now, Effects& fx) {
   if (monitor_.is_ping_overdue(now)) doubt_leader();
   if (hint_until() <= now) lose_leader();
-  const Connection* led = leader() != 0 ? endpoints_[leader_].current() : nullptr;
+  const Connection* led = leader() != 0 ? endpoints_[view_.followed()].current() : nullptr;
   if (led != nullptr && monitor_.on_timer(load, led->seen.patience.round_trip(), now)) ask_leader();
   if (next_round() <= now) round(now, fx);
 }
@@ -387,8 +385,9 @@ Instant Router::next_timer() const {
 }
 
 void Router::check_invariants() const {
-  HF_ASSERT(leader_ == kNoNode || (leader_ < endpoints_.size() && !seeking_));
-  HF_ASSERT(doubted_ == kNoNode || (leader_ == kNoNode && presumed_leader() != 0));
+  HF_ASSERT(!view_.is_following() || (view_.followed() < endpoints_.size() && !seeking_));
+  HF_ASSERT(!view_.is(View::kDoubted) || presumed_leader() != 0);
+  HF_ASSERT(!view_.is(View::kReported) || endpoints_[view_.followed()].current()->is_waiting());
   std::vector<ConnectionId> owned;
   for (const Endpoint& endpoint : endpoints_) {
     HF_ASSERT(!endpoint.is_connecting() || !endpoint.current()->asked);

@@ -16,6 +16,7 @@
 
 #include "bindings/cpp/src/core/cell_choice.h"
 #include "bindings/cpp/src/core/leader_monitor.h"
+#include "bindings/cpp/src/core/leader_view.h"
 #include "lockcore/base/random.h"
 #include "lockcore/base/time.h"
 
@@ -125,7 +126,7 @@ class Router {
   void on_timer(const Load& load, base::Instant now, Effects& fx);
   base::Instant next_timer() const;
   // While there is a leader. Its client is 0 if that node gave none.
-  Ticket take_ticket() { return std::exchange(endpoints_[leader_].current()->ticket, {}); }
+  Ticket take_ticket() { return std::exchange(endpoints_[view_.followed()].current()->ticket, {}); }
   // The nodes to be asked for their status; the core sends the questions.
   std::vector<Question> take_questions() { return std::exchange(questions_, {}); }
 
@@ -146,6 +147,7 @@ class Router {
 
  private:
   using Slot = Endpoint::Slot;
+  using View = LeaderView::State;
 
   // router_search.cc
   void round(base::Instant now, Effects& fx);
@@ -191,7 +193,7 @@ class Router {
   bool is_own_cell(uint64_t cell) const;
   bool is_barred(uint64_t cell) const;
   void take_hint(uint64_t id, const std::string& address, base::Instant now, Effects& fx);
-  void follow(uint32_t node, base::Instant now);
+  void follow(uint32_t node, base::Instant now);  // as a hint or a report
   void lose_leader();
   void ask_leader();
   void learn_members();
@@ -202,11 +204,9 @@ class Router {
   std::vector<Endpoint> endpoints_;
   std::vector<ConnectionId> newly_kept_;
   std::vector<Question> questions_;
-  uint32_t leader_ = kNoNode;
-  uint32_t doubted_ = kNoNode;  // led, and has fallen silent; its connection may be a kept one
-  uint32_t named_ = kNoNode;    // as the leader, by the last follower that answered
-  size_t configured_ = 0;       // the first of endpoints_, which are never forgotten
-  bool members_known_ = false;  // as the present leader knows them
+  LeaderView view_;
+  uint32_t named_ = kNoNode;  // as the leader, by the last follower that answered
+  size_t configured_ = 0;     // the first of endpoints_, which are never forgotten
   uint64_t config_version_ = 0;
   ShownCell cell_;         // by the last active leader; an older ballot is never believed again
   std::string objection_;  // against another cell that answers

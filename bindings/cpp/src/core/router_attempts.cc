@@ -58,7 +58,8 @@ void Router::demote_overdue_attempts(Instant now, Effects& fx) {
   if (seeking_) return;  // round() handles them
   for (uint32_t i = 0; i < configured_; ++i) {
     Endpoint& endpoint = endpoints_[i];
-    const bool is_attempt = endpoint.connection() != 0 && !endpoint.is_identified() && i != leader_;
+    const bool is_attempt =
+        endpoint.connection() != 0 && !endpoint.is_identified() && i != view_.followed();
     if (!is_attempt || !may_be_balancer(i) || now < overdue_at(i)) continue;
     if (may_add_attempt(i)) {
       endpoint.failures.was_silent = true;

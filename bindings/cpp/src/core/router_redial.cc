@@ -63,7 +63,7 @@ void Router::on_overdue(uint32_t index, Instant now, Effects& fx) {
     endpoint.current()->seen.patience.on_overdue(now);
   }
   const bool kept = is_up && endpoint.overdue() == nullptr && !HF_MUTANT(late_answer_thrown_away) &&
-                    (index == doubted_ || !HF_MUTANT(late_relay_thrown_away));
+                    (index == view_.doubted() || !HF_MUTANT(late_relay_thrown_away));
   (kept ? newly_kept_ : fx.closes).push_back(endpoint.connection());
   endpoint.close_racing(fx);
   const std::string why = is_up ? "does not answer" : "connecting timed out";
@@ -85,7 +85,7 @@ void Router::close_kept(ConnectionId connection, Effects& fx) {
   const std::optional<uint32_t> index = locate(connection, Slot::kOverdue);
   if (!index) return;
   fx.closes.push_back(connection);
-  if (index == doubted_) lose_leader();
+  if (index == view_.doubted()) lose_leader();
   endpoints_[*index].forget(connection);
 }
 
@@ -95,7 +95,7 @@ void Router::close_replaced(Effects& fx) {
     if (overdue == nullptr || !endpoints_[i].is_identified()) continue;
     // Keep the leader's old connection if a load balancer has routed the new one to another node.
     const bool is_same_node = endpoints_[i].seen().node_id == overdue->seen.node_id;
-    if (i != doubted_ || is_same_node) close_kept(overdue->id, fx);
+    if (i != view_.doubted() || is_same_node) close_kept(overdue->id, fx);
   }
   for (Endpoint& endpoint : endpoints_) {
     if (endpoint.earlier_attempts() == 0) continue;

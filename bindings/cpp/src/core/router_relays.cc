@@ -91,7 +91,7 @@ void Router::close_relayed_by_doubted(base::Instant now, Effects& fx) {
   if (HF_MUTANT(search_through_dead_leader)) return;
   for (uint32_t i = 0; i < endpoints_.size(); ++i) {
     const Connection* current = endpoints_[i].current();
-    if (current == nullptr || !current->may_be_relayed_by(doubted_)) continue;
+    if (current == nullptr || !current->may_be_relayed_by(view_.doubted())) continue;
     std::erase_if(questions_, [i](const Question& question) { return question.node == i; });
     fx.closes.push_back(current->id);
     fail(i, "the node that relays to it does not respond", now);

@@ -15,11 +15,11 @@ using base::kNever;
 // -- rounds ---------------------------------------------------------------------------------------
 
 void Router::seek(Instant now, Effects& fx) {
-  if (leader_ != kNoNode || seeking_) return;
+  if (view_.is_following() || seeking_) return;
   seeking_ = true;
   seeking_since_ = now;
   const std::string reason =
-      doubted_ == kNoNode ? "" : ", since " + endpoints_[doubted_].address + " does not respond";
+      view_.is(View::kDoubted) ? ", since " + presumed_address() + " does not respond" : "";
   fx.log(LogLevel::debug, "searching for the leader" + reason);
   for (Endpoint& endpoint : endpoints_) {
     Connection* current = endpoint.current();
@@ -140,7 +140,7 @@ void Router::record_status(uint32_t index, const StatusResponse& status) {
 
 // Handles a node that isn't known to be in an acceptable cell.
 void Router::reject_cell(uint32_t index, uint64_t cell, Instant now, Effects& fx) {
-  if (index == leader_) lose_leader();
+  if (index == view_.followed()) lose_leader();
   const bool barred = is_barred(cell);
   if (cell == 0 && !barred) return;  // it is bootstrapping or joining, and will have a cell later
   Connection& current = *endpoints_[index].current();
@@ -180,7 +180,7 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
   } else {
     current.asked = false;
   }
-  if (index == doubted_ && endpoints_[index].overdue() == nullptr) doubted_ = kNoNode;
+  if (index == view_.doubted() && endpoints_[index].overdue() == nullptr) lose_leader();
   record_status(index, status);
   if (!counts(index)) return reject_cell(index, status.cell, now, fx);
   named_ = kNoNode;
@@ -192,7 +192,7 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
     return;
   }
   current.claims_lead = status.active && status.cell != cell_.id;
-  if (index == leader_) lose_leader();
+  if (index == view_.followed()) lose_leader();
   if (seeking_ && status.leader != 0 && status.leader != status.node.id) {
     note_named(index, status, now, fx);
     follow_report(status, load, now, fx);
@@ -236,7 +236,7 @@ void Router::follow_report(const StatusResponse& report, const Load& load, Insta
   // Only an identified connection has a long poll.
   const Connection* named = endpoints_[named_].current();
   if (named == nullptr || named->seen.cell.id != cell_.id || !named->is_waiting()) return;
-  if (named->asked || named_ == doubted_) return;  // the connection may be dead
+  if (named->asked || named_ == view_.doubted()) return;  // the connection may be dead
   // The search detects a dead connection sooner, which a lease that is about to expire depends on.
   if (needs_.leases_end < now + kDeadConnection) return;
   take_hint(report.leader, report.leader_address, now, fx);
@@ -245,7 +245,8 @@ void Router::follow_report(const StatusResponse& report, const Load& load, Insta
 
 void Router::accept_leader(uint32_t index, const Load& load, Instant now) {
   cell_ = endpoints_[index].cell();
-  if (index != leader_) follow(index, now);
+  if (index != view_.followed()) follow(index, now);
+  view_ = {View::kConfirmed, index};
   learn_members();
   monitor_.on_status(load, now);
 }
@@ -255,7 +256,7 @@ bool Router::choose_cell(bool has_leases, Duration call_timeout, const Load& loa
   objection_.clear();
   sees_two_cells_ = false;
   choose_again_at_ = kNever;
-  if (leader_ != kNoNode) return false;
+  if (view_.is_following()) return false;
   const Instant since = seeking_ ? seeking_since_ : now;
   const CellChoice choice{endpoints_, configured_, cell_, has_leases, since, call_timeout};
   uint32_t best = kNoNode;
