@@ -164,6 +164,7 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
 
   acquisition.rethrow();
   acquisition.renew_often();
+  acquisition.set_stop_margin(nanoseconds(times.grace_ns + times.margin_ns));
   if (wanted.capacity != 0) require_numbers_if_named(context, acquisition);
   std::ranges::copy(lock_variables(options, acquisition), std::back_inserter(variables));
   Supervisor supervisor(context, signals, acquisition, times, tree, guard,

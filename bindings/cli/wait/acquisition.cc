@@ -339,6 +339,10 @@ void Acquisition::renew_often() {
   session().renew_every(std::max(state_->options.lease_ttl() / kRenewalsPerTtl, kShortestInterval));
 }
 
+void Acquisition::set_stop_margin(std::chrono::nanoseconds margin) {
+  session().set_stop_margin(std::chrono::ceil<std::chrono::milliseconds>(margin));
+}
+
 void Acquisition::set_end_note(const std::string& note) {
   session().set_end_note(note);
 }

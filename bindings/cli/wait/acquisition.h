@@ -66,6 +66,8 @@ class Acquisition {
   base::Instant confirmed_until() const;  // as certain_until()
   // For as long as the locks are held: it lets them outlast a longer silence of the cell.
   void renew_often();
+  // The job gets SIGTERM this long before the deadline, so a renewal must succeed by then.
+  void set_stop_margin(std::chrono::nanoseconds margin);
 
   // How the work has ended, for the history.
   void set_end_note(const std::string& note);

@@ -645,6 +645,9 @@ class HOLDFAST_API Session {
   void renew_async(Finished done);
   // From now on the library renews at least this often, so that the holds outlast a longer silence.
   void renew_every(milliseconds interval);
+  // Tells the library that the program stops its work this long before deadline(), so that it gives
+  // up a dead connection in time. The deadline itself and the callbacks don't change.
+  void set_stop_margin(milliseconds margin);
   // Changes the TTL and renews. A shorter one counts at once, also if the call fails: forget any
   // deadline() that you read before. It needs feature level 4.
   void set_ttl(milliseconds ttl);

@@ -172,6 +172,16 @@ void Session::renew_every(milliseconds interval) {
   });
 }
 
+void Session::set_stop_margin(milliseconds margin) {
+  if (margin.count() < 0) throw Error(Code::invalid_argument, "a margin must not be negative");
+  const auto ms = std::min(static_cast<uint64_t>(margin.count()), base::kMaxLeaseTtlMs);
+  state_->cell->run([state = state_, ms] {
+    state->cell->engine->with_core([&](Core& core, Instant, Effects&) {
+      core.set_stop_margin(state->id, client::ttl_of(ms));
+    });
+  });
+}
+
 void Session::set_ttl_async(milliseconds ttl, Finished done) {
   const auto ttl_ms = static_cast<uint64_t>(std::max<int64_t>(ttl.count(), 0));
   if (const auto error = locks::validate_ttl("lease's TTL", ttl_ms)) {

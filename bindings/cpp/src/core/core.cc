@@ -117,6 +117,10 @@ void Core::renew_every(SessionId id, base::Duration interval, Instant now) {
   if (Session* session = sessions.find_alive(id)) sessions.renew_every(*session, interval);
 }
 
+void Core::set_stop_margin(SessionId id, base::Duration margin) {
+  if (Session* session = state_->sessions.find_alive(id)) session->stop_margin = margin;
+}
+
 void Core::set_end_note(SessionId id, std::string note) {
   if (Session* session = state_->sessions.find_alive(id)) session->end_note = std::move(note);
 }

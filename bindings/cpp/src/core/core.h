@@ -115,6 +115,8 @@ class Core {
   void set_ttl(Ref ref, SessionId session, uint64_t ttl_ms, base::Instant now, Effects& fx);
   // From now on the session is renewed at least this often.
   void renew_every(SessionId session, base::Duration interval, base::Instant now);
+  // The program stops working this long before the session's deadline.
+  void set_stop_margin(SessionId session, base::Duration margin);
   // The note that the session's later releases and its close leave in the history.
   void set_end_note(SessionId session, std::string note);
   // The program has an on_lost callback for the session, so its loss is logged as info.

@@ -47,7 +47,7 @@ class Router {
   using Load = LeaderMonitor::Load;
   struct Needs {
     base::Instant by = base::kNever;  // a lease or a call needs the leader; kNever: no lease
-    base::Instant leases_end = base::kNever;  // the most urgent one
+    base::Instant leases_end = base::kNever;  // when the most urgent holder must stop working
     bool has_lifeline = false;                // the leases don't depend on the router's connections
     size_t upload_bytes = 0;                  // of unanswered commands
     // The same as `by`, but also for a client without leases.

@@ -237,8 +237,11 @@ void Router::follow_report(const StatusResponse& report, const Load& load, Insta
   const Connection* named = endpoints_[named_].current();
   if (named == nullptr || named->seen.cell.id != cell_.id || !named->is_waiting()) return;
   if (named->asked || named_ == view_.doubted()) return;  // the connection may be dead
-  // The search detects a dead connection sooner, which a lease that is about to expire depends on.
-  if (needs_.leases_end < now + kDeadConnection) return;
+  // The search detects a dead connection sooner, which a holder that must soon stop depends on. It
+  // would then still have to ask a relay, identify the leader and renew.
+  constexpr int64_t kTripsToRenew = 4;
+  const Duration recovery = kDeadConnection + named->seen.patience.round_trip() * kTripsToRenew;
+  if (needs_.leases_end < now + recovery) return;
   take_hint(report.leader, report.leader_address, now, fx);
   if (leader() != 0) monitor_.on_status(load, now);
 }

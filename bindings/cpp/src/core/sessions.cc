@@ -216,6 +216,13 @@ void Sessions::watch(Session& session) {
   watch_.set(session.slot, told ? end : std::min(jeopardy_of(session), end));
 }
 
+Instant Sessions::next_stop() {
+  if (suspended_ > 0) return {};
+  if (watch_.empty()) return base::kNever;
+  const Session& session = *pool_.in_slot(watch_.first());
+  return session.deadline - session.stop_margin;
+}
+
 Session* Sessions::take_watched(Instant now) {
   if (watch_.next() > now) return nullptr;
   Session& session = *pool_.in_slot(watch_.first());

@@ -39,6 +39,7 @@ struct Session {
   bool by_hand = false;  // its program renews it: it is never due
   base::Duration longest_interval = ttl_of(base::kMaxLeaseTtlMs);  // between two renewals
   base::Duration ride_out;
+  base::Duration stop_margin;  // its program stops working this long before the deadline
   bool is_suspended = false;
   bool may_have_lock_delay = true;  // an adopter doesn't know
   uint32_t losses = 0;              // the highest HoldCounts::losses of its renewals
@@ -115,11 +116,9 @@ class Sessions {
 
   // -- watching -----------------------------------------------------------------------------------
   base::Instant next_watch() const { return watch_.next(); }
-  // Of the session that is watched next; kNever: there is none. Long ago while one is suspended.
-  base::Instant next_deadline() {
-    if (suspended_ > 0) return {};
-    return watch_.empty() ? base::kNever : pool_.in_slot(watch_.first())->deadline;
-  }
+  // When the holder of the session that is watched next must stop working; kNever: there is no
+  // session. Long ago while one is suspended.
+  base::Instant next_stop();
   // The next session that is in jeopardy or past its deadline; null: none. One in jeopardy is
   // returned once per good renewal, and so is one that this suspends; a lost one until it is ended.
   Session* take_watched(base::Instant now);

@@ -99,6 +99,33 @@ TEST_CASE_FIXTURE(BusyLeader, "busy leader: a short lease keeps the search going
   CHECK(run_until([this] { return open.at("b:1") != jammed; }) < 1500);
 }
 
+TEST_CASE_FIXTURE(BusyLeader, "busy leader: so does a holder that stops before its deadline") {
+  core.set_stop_margin(session, base::Duration::from_ms(7000));
+  lose_leader();
+  elect(2);
+  run(0);
+  CHECK(ms_left() > 9000);
+  CHECK(core.router().leader() == 0);
+}
+
+TEST_CASE("busy leader: a distant holder needs more time left to follow a report") {
+  const auto follows_report = [](int64_t round_trip_ms) {
+    Stage s;
+    for (auto& [name, node] : s.nodes) node.round_trip_ms = round_trip_ms;
+    const SessionId session = s.begin_session();
+    s.core.set_stop_margin(session, base::Duration::from_ms(5500));
+    s.elect(0);
+    s.kill('a');
+    s.run(100);
+    s.nodes['b'].is_stopped = true;
+    s.elect(2);
+    s.run(300);
+    return s.core.router().leader() != 0;
+  };
+  CHECK(follows_report(0));
+  CHECK(!follows_report(300));
+}
+
 TEST_CASE_FIXTURE(BusyLeader, "busy leader: a node that isn't active yet causes no busy loop") {
   run(3000);
   lose_leader();

@@ -189,6 +189,8 @@ TEST_CASE_FIXTURE(HoldsTest, "holds: a session renews as often as asked, and lea
                                     }});
   CHECK_THROWS_AS(slow.renew_every(0ms), Error);
   slow.renew_every(10ms);
+  CHECK_THROWS_AS(slow.set_stop_margin(-1ms), Error);
+  slow.set_stop_margin(1s);
   often.get_future().wait();
   CHECK_THROWS_AS(slow.set_end_note(std::string(1025, 'x')), Error);
   slow.set_end_note("all went well");

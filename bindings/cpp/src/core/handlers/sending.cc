@@ -127,7 +127,7 @@ void ask_nodes(CoreState& s, Effects& fx) {
   const bool has_sessions = s.sessions.alive() > 0;
   s.lifeline.open_if_needed(has_sessions || s.calls.count(OpKind::kRenew) > 0,
                             s.outbox.has_reads_in_flight(), s.now, fx);
-  const base::Instant leases_end = s.sessions.next_deadline();
+  const base::Instant leases_end = s.sessions.next_stop();
   const base::Instant by = std::min({s.sessions.next_watch(), leases_end, s.calls.next_timer()});
   s.router.set_needs({has_sessions ? by : base::kNever, leases_end, s.lifeline.is_ready(),
                       s.outbox.bytes_in_flight(), by});
