@@ -230,10 +230,10 @@ class Cell:
                        "--log-format", self.log_format, *self.args, *args]
             node.spawn(command, {**self.env, **node.env})
 
-    def join(self, i, program="daemon/holdfastd", address=None):
+    def join(self, i, program="daemon/holdfastd", address=None, host=None):
         """Starts another node, which asks the cell to take it in."""
         address = address or f"{self.network.address(i)}:{self.first_port + i}"
-        node = self.nodes[i] = Node(i, address, self.directory, self.network.enter(i))
+        node = self.nodes[i] = Node(i, address, self.directory, self.network.enter(host or i))
         node.joins = ",".join(n.address for n in self.nodes.values() if n.running)
         node.program = program
         self.start(i)

@@ -37,7 +37,8 @@ class BadDay {
     if (of_clients < 18) return late_relay();
     if (of_clients < 19) return failure_behind_balancer();
     if (of_clients < 20) return stall_on_busy_host();
-    if (of_clients < 21 && random_.chance(0.5)) second_blip();
+    if (of_clients < 21 && random_.chance(0.5)) return second_blip();
+    if (of_clients == 21) cut_off_behind_balancer();
   }
 
  private:
@@ -317,6 +318,19 @@ class BadDay {
     // The balancer forwards packets, so nothing accepts a connection to a dead host.
     const bool is_host_dead = random_.chance(0.5);
     if (is_host_dead) add(FaultKind::kClientLost, kEverybody, 0, after_ms, failed);
+  }
+
+  // A node is cut off from its peers but not from the load balancer, which routes up to four of a
+  // holder's reconnects to it.
+  void cut_off_behind_balancer() {
+    constexpr auto kTtlMs = static_cast<int64_t>(base::kDefaultLeaseTtlMs);
+    begin(three_or_five(), 3 * kTtlMs);
+    o_.holder_ttl_ms = kTtlMs;
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // see Holders::stop()
+    o_.balancer_streak = between(1, 5);
+    o_.most_gap_ms = o_.balancer_streak == 1 ? 12'000 : 0;  // as in failure_behind_balancer()
+    const int64_t after_ms = between(0, kTtlMs);
+    add(FaultKind::kPartition, one_node(), 0, after_ms, kEverybody);
   }
 
   // The leader fails while responses are up to a fifth of the TTL late.

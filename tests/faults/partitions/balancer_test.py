@@ -129,3 +129,48 @@ def test_a_release_succeeds_when_the_host_of_its_relay_has_died(tmp_path):
         for grant in grants:
             grant.release()
         assert not any(connect().describe(f"job-{i}").holders for i in cell.nodes)
+
+
+@pytest.mark.parametrize("kind, mode, cut_off", [
+    ("nginx", "off", "follower"), ("nginx", "required", "leader"),
+    ("haproxy", "required", "follower"), ("haproxy", "off", "leader")])
+def test_holders_leave_a_node_that_is_cut_off_from_its_peers(tmp_path, kind, mode, cut_off):
+    with behind_balancer(kind, mode, tmp_path) as (net, cell, connect):
+        # The balancer takes turns, so each node has one of these clients.
+        grants = [connect().lock(f"job-{i}", ttl=TTL).acquire(timeout=30) for i in cell.nodes]
+        node = cell.follower() if cut_off == "follower" else cell.wait_leader()
+        net.isolate(node, *(i for i in cell.nodes if i != node))
+        assert held_after_a_ttl(grants) == [True] * len(grants)
+
+
+def test_new_clients_leave_a_node_that_waits_to_join(tmp_path):
+    with behind_balancer("nginx", "off", tmp_path) as (_, cell, connect):
+        cell.change("leader", "transfer", 1)
+        cell.kill(3)
+        cell.join(4, address=cell.nodes[3].address, host=3)
+        cell.wait_logged(4, "serving HTTP")
+        for i in range(3):  # one turn of the balancer
+            assert connect().lock(f"job-{i}").try_acquire()
+
+
+def test_a_real_outage_costs_few_handshakes(tmp_path, measured):
+    outage_s = 16
+    with behind_balancer("nginx", "required", tmp_path) as (net, cell, connect):
+        def handshakes():
+            with net.inside("client"):
+                return cell.value(3, "tls_handshakes_total", result="done")
+
+        cell.change("leader", "transfer", 1)
+        grants = [connect().lock(f"job-{i}", ttl=60).acquire(timeout=30) for i in range(HOLDERS)]
+        before = handshakes()
+        cell.kill(1)
+        cell.kill(2)
+        time.sleep(outage_s)
+        each = (handshakes() - before) / HOLDERS
+        measured(f"{each:.1f} handshakes per client in {outage_s} s")
+        # One replaces a lost connection. The probes follow after at least 1, 3, 7 and 15 s.
+        assert 1 <= each <= 5
+        cell.start(1, 2)
+        cell.wait_leader()
+        for grant in grants:
+            grant.release()

@@ -62,6 +62,10 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"one_attempt_at_a_time", "G11", 3200, "each reconnect to a load balancer waits for a timeout"},
     {"only_accepted_attempts_overlap", "G11", 3200,
      "each connect that a load balancer forwards to a dead host waits for a timeout"},
+    {"stays_with_leaderless_node", "G11", 3200,
+     "a client behind a load balancer never leaves a node that is cut off from its peers"},
+    {"probes_ignore_deadlines", "G11", 3200,
+     "the delay between probes through a load balancer doubles beyond a lease's deadline"},
     // -- what it tells, and sees through
     {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},
     {"unknown_told_as_no", "G7", 400, "a cancelling that isn't answered is told as no"},

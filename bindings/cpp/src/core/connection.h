@@ -34,7 +34,8 @@ struct Observed {
   uint64_t node_id = 0;  // 0: not yet known
   ShownCell cell;
   Patience patience;
-  bool is_detour = false;  // the connection uses only relays
+  bool is_detour = false;   // the connection uses only relays
+  bool was_direct = false;  // the node last identified itself on a connection without a relay
 };
 
 struct Connection {

@@ -60,6 +60,13 @@ ConnectionId Endpoint::promote(ConnectionId id) {
   return replaced;
 }
 
+ConnectionId Endpoint::replace(Connection probe) {
+  const ConnectionId replaced = connection();
+  current_ = std::move(probe);
+  failures = {.turn = failures.turn};
+  return replaced;
+}
+
 void Endpoint::fail(const std::string& why, base::Instant now, bool kept) {
   Demoted failed = take_current();
   has_failed_ = true;

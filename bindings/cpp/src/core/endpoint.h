@@ -53,11 +53,13 @@ class Endpoint {
   const ShownCell& cell() const { return seen().cell; }
   const Patience& patience() const { return seen().patience; }
 
-  // Only these four functions move a connection into a slot.
+  // Only these five functions move a connection into a slot.
   void connect(ConnectionId id, base::Instant now, Effects& fx);
   void demote();  // the current attempt becomes a racing one
   // Makes a racing or the overdue connection current. Returns a connection to close, or 0.
   ConnectionId promote(ConnectionId id);
+  // Makes a probe (router_probes.cc) the current connection. Returns one to close, or 0.
+  ConnectionId replace(Connection probe);
   // The current connection is destroyed, unless it is `kept` as the overdue one.
   void fail(const std::string& why, base::Instant now, bool kept);
 

@@ -244,6 +244,7 @@ void Router::close_all(Effects& fx) {
   for (Endpoint& endpoint : endpoints_) endpoint.close_racing(fx);
   lose_leader();
   seeking_ = false;
+  close_needless_probe(fx);
 }
 
 void Router::on_connected(ConnectionId connection, Instant now, Route route) {
@@ -264,11 +265,13 @@ void Router::on_connected(ConnectionId connection, Instant now, Route route) {
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
+  if (is_probe(connection)) return forget_probe(now);
   forget_attempt(connection);
   if (std::optional<uint32_t> index = node_of(connection)) fail(*index, why, now);
 }
 
 void Router::on_turned_away(ConnectionId connection, const Failure& why, Instant now) {
+  if (is_probe(connection)) return forget_probe(now);
   forget_attempt(connection);
   const std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
@@ -336,6 +339,7 @@ void Router::on_answer(ConnectionId connection, Duration took, Instant now) {
 }
 
 void Router::on_progress(ConnectionId connection, Instant now) {
+  if (is_probe(connection)) return probe_->connection.seen.patience.on_heard(now);
   const std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
   endpoints_[*index].current()->seen.patience.on_heard(now);
@@ -376,12 +380,13 @@ void Router::on_timer(const Load& load, Instant now, Effects& fx) {
   if (hint_until() <= now) lose_leader();
   const Connection* led = leader() != 0 ? endpoints_[view_.followed()].current() : nullptr;
   if (led != nullptr && monitor_.on_timer(load, led->seen.patience.round_trip(), now)) ask_leader();
+  if (probe_due_at() <= now) on_probe_due(now, fx);
   if (next_round() <= now) round(now, fx);
 }
 
 Instant Router::next_timer() const {
-  return std::min(
-      {monitor_.next_timer(), hint_until(), next_round(), seeking_ ? choose_again_at_ : kNever});
+  return std::min({monitor_.next_timer(), hint_until(), next_round(), probe_due_at(),
+                   seeking_ ? choose_again_at_ : kNever});
 }
 
 void Router::check_invariants() const {
@@ -396,6 +401,7 @@ void Router::check_invariants() const {
     if (endpoint.current() != nullptr) owned.push_back(endpoint.connection());
     if (endpoint.overdue() != nullptr) owned.push_back(endpoint.overdue()->id);
   }
+  if (probe_) owned.push_back(probe_->connection.id);
   for (const ConnectionId id : owned) HF_ASSERT(std::ranges::count(owned, id) == 1);
 }
 

@@ -17,6 +17,7 @@
 #include "bindings/cpp/src/core/cell_choice.h"
 #include "bindings/cpp/src/core/leader_monitor.h"
 #include "bindings/cpp/src/core/leader_view.h"
+#include "bindings/cpp/src/core/probe_schedule.h"
 #include "lockcore/base/random.h"
 #include "lockcore/base/time.h"
 
@@ -52,6 +53,7 @@ class Router {
     size_t upload_bytes = 0;                  // of unanswered commands
     // The same as `by`, but also for a client without leases.
     base::Instant next_deadline = base::kNever;
+    base::Instant calls_end = base::kNever;  // the first timeout of a call
   };
   struct Question {
     uint32_t node = 0;
@@ -77,6 +79,7 @@ class Router {
   bool was_given(uint32_t node) const { return node < configured_; }
   bool has_named_cell() const { return named_cell_ != 0; }
   std::optional<uint32_t> node_of(ConnectionId id) const { return locate(id, Slot::kCurrent); }
+  bool is_probe(ConnectionId id) const { return probe_ && probe_->connection.id == id; }
   // "127.0.0.1:7421: connection refused; ...": what stands in the way of finding a leader.
   std::string complaint(base::Instant now) const;
 
@@ -99,6 +102,10 @@ class Router {
   void on_asked(const Question& question, base::Instant now);
   void on_status(const Question& question, const StatusResponse& status, const Load& load,
                  base::Instant now, Effects& fx);
+  // Returns the probe's endpoint. The caller must send a status request on the probe.
+  uint32_t on_probe_connected(base::Instant now);
+  // Returns true if the probe has become its endpoint's current connection. Then call on_status().
+  bool on_probe_status(const StatusResponse& status, base::Instant now, Effects& fx);
   // After each event: follows the leader of a new cell, if it may. True: it has left another cell.
   bool choose_cell(bool has_leases, base::Duration call_timeout, const Load& load,
                    base::Instant now);
@@ -113,7 +120,8 @@ class Router {
   // Before each answer, or part of one. A kept connection replaces the one that was dialled anew.
   void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
   void close_kept(ConnectionId connection, Effects& fx);  // if it is an endpoint's overdue one
-  // After each event. Closes the overdue and racing connections that another one has replaced.
+  // After each event. Closes the overdue and racing connections that another one has replaced, and
+  // a probe that is no longer needed.
   void close_replaced(Effects& fx);
   std::vector<ConnectionId> take_newly_kept() { return std::exchange(newly_kept_, {}); }
   void dial_lost_members(base::Instant now, Effects& fx);  // after a renewal's answer
@@ -149,6 +157,11 @@ class Router {
   using Slot = Endpoint::Slot;
   using View = LeaderView::State;
 
+  struct Probe {
+    uint32_t node;
+    Connection connection;
+  };
+
   // router_search.cc
   void round(base::Instant now, Effects& fx);
   base::Instant next_round() const;
@@ -177,6 +190,16 @@ class Router {
   // Promotes the connection if it is a racing attempt. Returns its endpoint if it is then current.
   std::optional<uint32_t> resume_attempt(ConnectionId connection);
   void forget_attempt(ConnectionId connection);
+
+  // router_probes.cc
+  bool lacks_news_of_leader() const;
+  bool has_addresses_of_majority() const;
+  uint32_t endpoint_to_probe() const;
+  base::Instant probe_due_at() const;
+  void on_probe_due(base::Instant now, Effects& fx);
+  void close_probe(base::Instant now, Effects& fx);
+  void close_needless_probe(Effects& fx);
+  void forget_probe(base::Instant now);
 
   // router_relays.cc
   uint32_t choose_relay(uint32_t target) const;
@@ -220,6 +243,8 @@ class Router {
   Needs needs_;
   ConnectionId last_connection_ = 0;
   LeaderMonitor monitor_;
+  std::optional<Probe> probe_;
+  ProbeSchedule probes_{random_};
 };
 
 }  // namespace holdfast::client

@@ -15,11 +15,14 @@ using base::Instant;
 using base::kNever;
 
 // A member's own address always leads to the same node, so more attempts would only add to its
-// load. Until the members are known, only a sole endpoint is treated as a possible load balancer.
+// load. Until a node has listed the members, only a sole endpoint may be a load balancer.
 bool Router::may_be_balancer(uint32_t index) const {
-  const std::string& address = endpoints_[index].address;
-  if (!was_given(index) || address.starts_with("unix:")) return false;
-  return cell_.id == 0 ? configured_ == 1 : cell_.members.size() > 1 && !cell_.lists(address);
+  const Endpoint& endpoint = endpoints_[index];
+  if (!was_given(index) || endpoint.address.starts_with("unix:")) return false;
+  if (cell_.id == 0 && !endpoint.is_identified()) return configured_ == 1;
+  const ShownCell& cell = cell_.id != 0 ? cell_ : endpoint.cell();
+  if (cell.lists(endpoint.address)) return false;
+  return cell.members.size() > 1 || cell.id == 0;  // a node that waits to join has no cell
 }
 
 // The attempts that Endpoint::connect() has closed count toward the limit too. Otherwise new

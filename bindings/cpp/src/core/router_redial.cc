@@ -101,6 +101,7 @@ void Router::close_replaced(Effects& fx) {
     if (endpoint.earlier_attempts() == 0) continue;
     if (endpoint.is_identified() || leader() != 0) endpoint.close_racing(fx);
   }
+  close_needless_probe(fx);
 }
 
 // Reconnects to disconnected members while there is still a leader. Otherwise, when a restarted

@@ -11,6 +11,7 @@ namespace holdfast::client {
 
 void Router::on_needs_relay(ConnectionId connection, bool only_local, base::Instant now,
                             Effects& fx) {
+  if (is_probe(connection)) return fx.relays.push_back({connection, 0});
   const std::optional<uint32_t> target = resume_attempt(connection);
   if (!target || !endpoints_[*target].is_connecting()) return;
   endpoints_[*target].current()->needs_local_relay = only_local;

@@ -18,6 +18,7 @@ void Router::seek(Instant now, Effects& fx) {
   if (view_.is_following() || seeking_) return;
   seeking_ = true;
   seeking_since_ = now;
+  probes_.postpone(now);
   const std::string reason =
       view_.is(View::kDoubted) ? ", since " + presumed_address() + " does not respond" : "";
   fx.log(LogLevel::debug, "searching for the leader" + reason);
@@ -126,6 +127,7 @@ void Router::record_status(uint32_t index, const StatusResponse& status) {
   current.seen_news = status.news;
   current.ticket = {{status.ticket}, status.ticket_kept_until_ms};
   current.seen.node_id = status.node.id;
+  current.seen.was_direct = current.route == Route::kDirect;
   current.seen.cell = {status.cell,           status.revision, status.ballot,
                        status.config_version, status.members,  status.active || status.leader != 0,
                        {status.cell_level}};
@@ -181,6 +183,7 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
     current.asked = false;
   }
   if (index == view_.doubted() && endpoints_[index].overdue() == nullptr) lose_leader();
+  if (was_given(index) && !endpoints_[index].is_identified()) probes_.postpone(now);
   record_status(index, status);
   if (!counts(index)) return reject_cell(index, status.cell, now, fx);
   named_ = kNoNode;
@@ -215,6 +218,7 @@ void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, 
   const uint32_t index = find_and_keep(status.leader, status.leader_address, status.cell);
   if (index == kNoNode) return;
   named_ = endpoints_[by].current()->names = index;
+  probes_.postpone(now);
   // Older nodes can't relay to a member that has moved, but it may be at another member's address.
   for (size_t i = 0; endpoints_[index].is_displaced && i < status.members.size(); ++i) {
     find_and_keep(/*id=*/0, status.members[i].address, status.cell);
@@ -250,6 +254,7 @@ void Router::accept_leader(uint32_t index, const Load& load, Instant now) {
   cell_ = endpoints_[index].cell();
   if (index != view_.followed()) follow(index, now);
   view_ = {View::kConfirmed, index};
+  probes_.on_leader_found();
   learn_members();
   monitor_.on_status(load, now);
 }

@@ -108,7 +108,10 @@ class Stage : public Script {
   bool answer(const Sent& one) {
     const auto* question = std::get_if<StatusRequest>(&one.body);
     if (question == nullptr || one.connection == jammed) return false;
-    Actor& node = nodes[address_of(one.connection)[0]];
+    // Script remembers only two connections to an address. An even older one stays silent.
+    const std::string address = address_of(one.connection);
+    if (address.empty()) return false;
+    Actor& node = nodes[address[0]];
     StatusResponse status = node.status;
     if (!node.is_older) status.news = kSeenNoLeader + status.leader * status.ballot.round;
     const bool waits = status.news == kSeenNoLeader || status.news == question->seen_news;

@@ -227,12 +227,12 @@ void on_answer(CoreState& s, Op& op, locks::Answer& answer, Effects& fx) {
   s.conclude(op, Failure{Code::internal, "the cell's response doesn't match the request"}, fx);
 }
 
-void on_status(CoreState& s, Op& op, const StatusResponse& status, Effects& fx) {
+void on_status(CoreState& s, Op& op, const StatusResponse& status, ConnectionId from, Effects& fx) {
   const auto [node, survey] = *op.find<Question>();
   if (node == kNoNode) {
     s.lifeline.on_status(status, s.now, fx);
     if (s.lifeline.is_ready()) sending::repeat_renewals(s, fx);
-  } else {
+  } else if (!s.router.is_probe(from) || s.router.on_probe_status(status, s.now, fx)) {
     const Router::Question question{node, std::get<StatusRequest>(op.request)};
     s.router.on_status(question, status, s.outbox.load(), s.now, fx);
     s.surveys.on_status(survey, node, status, s.now);
@@ -312,7 +312,7 @@ void on_response(CoreState& s, Op& op, Response& response, Effects& fx) {
   } else if (const auto* failed = std::get_if<CallFailed>(&response)) {
     on_call_failed(s, op, {failed->code, failed->message}, fx);
   } else if (const auto* status = std::get_if<StatusResponse>(&response)) {
-    on_status(s, op, *status, fx);
+    on_status(s, op, *status, from, fx);
   } else if (const auto* renewed = std::get_if<RenewResponse>(&response)) {
     on_renewed(s, op, *renewed, fx);
   } else if (op.find<GrantCheck>() != nullptr) {

@@ -130,7 +130,7 @@ void ask_nodes(CoreState& s, Effects& fx) {
   const base::Instant leases_end = s.sessions.next_stop();
   const base::Instant by = std::min({s.sessions.next_watch(), leases_end, s.calls.next_timer()});
   s.router.set_needs({has_sessions ? by : base::kNever, leases_end, s.lifeline.is_ready(),
-                      s.outbox.bytes_in_flight(), by});
+                      s.outbox.bytes_in_flight(), by, s.calls.next_timer()});
   if (s.router.leader() != 0 && !s.outbox.needs_leader()) s.router.on_idle();
   if (s.outbox.needs_leader() || (has_sessions && !HF_MUTANT(idle_session_seeks_nobody))) {
     s.router.seek(s.now, fx);
@@ -146,6 +146,9 @@ void ask_nodes(CoreState& s, Effects& fx) {
 }
 
 void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx) {
+  if (s.router.is_probe(connection)) {
+    return ask_at(s, connection, {s.router.on_probe_connected(s.now)}, {}, fx);
+  }
   if (!s.lifeline.is(connection)) return s.router.on_connected(connection, s.now, route);
   s.lifeline.on_connected(s.now);
   ask_at(s, connection, {kNoNode}, {}, fx);
