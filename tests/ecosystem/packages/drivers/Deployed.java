@@ -18,9 +18,14 @@ public final class Deployed implements AutoCloseable {
 
     Grant blocker = client.lock("deployed");
     var brief = LockOptions.defaults().withMaxHold(Duration.ofSeconds(1));
-    var granted = client.lockAsync("deployed", brief).thenApply(grant -> contextLoader());
+    var lost = new CompletableFuture<ClassLoader>();
+    var granted = client.lockAsync("deployed", brief).thenApply(grant -> {
+      grant.lost().thenRun(() -> lost.complete(contextLoader()));
+      return contextLoader();
+    });
     blocker.close();
     expectOwnLoader("lockAsync's callback", granted);
+    expectOwnLoader("lost()'s callback", lost);
     expectOwnLoader("the logger", logged); // which reports the end of the maximum hold time
   }
 

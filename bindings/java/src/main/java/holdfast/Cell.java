@@ -3,6 +3,7 @@ package holdfast;
 import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 
 /** Sends requests to the endpoints, and tracks which cell they belong to. */
 final class Cell {
@@ -29,6 +30,9 @@ final class Cell {
   final Router router;
   final Renewer renewer;
   final Log log;
+
+  /** Completes Grant.lost(), with the context class loader of the client's creator. */
+  final Executor losses = Threads.withCallersLoader(Loop.LOSSES);
 
   /** Ends when the client closes, which cancels all requests. */
   final Scope scope = new Scope();

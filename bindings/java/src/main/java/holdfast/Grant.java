@@ -131,7 +131,7 @@ public final class Grant implements AutoCloseable {
         Loop.MAIN.execute(() -> pool.discard(session)); // release without waiting for callbacks
       }
       return loss;
-    }, Loop.LOSSES);
+    }, lease.cell.losses);
     afterLoss.run();
   }
 
