@@ -26,6 +26,8 @@ def test_the_changelog_has_each_version_with_its_commit():
 
 def test_the_changelog_dates_its_releases_newest_first():
     sections = text_of("CHANGELOG.md").split("\n## ")[1:]
+    if "\n\nNot released yet." in sections[0]:
+        del sections[0]
     dates = [re.search(r"[Rr]eleased on (\d{4}-\d\d-\d\d)", each)[1] for each in sections]
     assert len(dates) > 1 and dates == sorted(dates, reverse=True)
 
