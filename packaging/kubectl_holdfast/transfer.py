@@ -32,6 +32,7 @@ class Transfer:
     def wrap(self, *command: str) -> list[str]:
         """The command line for the pod. `head` ends the command's input, which stays open."""
         run = f'busybox head -c {self._size} | "$@"' if self._source else '"$@" </dev/null'
+        # The shell must keep the output open too, or containerd closes the input.
         script = f"{run}; status=$?; echo -n {MARK.decode()}; cat >/dev/null; exit $status"
         return ["sh", "-c", script, "sh", *command]
 

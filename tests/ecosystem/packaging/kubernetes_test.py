@@ -254,7 +254,8 @@ PLAIN_ONLY = pytest.mark.parametrize("guide", ["plain"], indirect=True)
 @PLAIN_ONLY
 def test_100_mb_are_backed_up_fetched_and_restored_over_20_mbit(guide):
     guide.deploy()
-    guide.shell("kubectl exec holdfast-0 -- sh -ec 'for n in $(busybox seq 1600); do busybox head "
+    # A backup has each value twice, because the history has it too.
+    guide.shell("kubectl exec holdfast-0 -- sh -ec 'for n in $(busybox seq 800); do busybox head "
                 "-c 48000 /dev/urandom | busybox base64 -w 0 | lockctl key put big/$n; done' "
                 ">/dev/null; ctl key put stage saved")
     slow = f'kubectl() {{ {guide.cluster.add_slow_link("20mbit")} kubectl "$@"; }}\n'
@@ -271,7 +272,7 @@ def test_100_mb_are_backed_up_fetched_and_restored_over_20_mbit(guide):
     guide.shell("ctl key put stage later")
     assert "MB to holdfast-" in guide.shell(slow + block(RESTORE).replace("1m", f"{TTL_S}s"))
     assert guide.shell("ctl key get stage").strip() == "saved"
-    assert len(guide.shell("ctl key get big/1600").strip()) == 64000
+    assert len(guide.shell("ctl key get big/800").strip()) == 64000
 
 
 def killed_after(guide, command, pattern):
