@@ -99,16 +99,20 @@ confirm_lease() {
   fi
 }
 
+# A kuberc can make kubectl ask, and without an answer it deletes nothing and exits with 0. The flag
+# against that comes second, because kubectl before 1.29 rejects it.
 delete_pod() {
-  local uid now
+  local uid flag now
   uid=$(field "pod/$1" '{.metadata.uid}')
-  confirm_lease
-  # kubectl's own wait can miss the deletion, because the new pod has the same name. A kuberc can
-  # make kubectl ask, and without an answer it deletes nothing and exits with 0.
-  kube delete pod "$1" --wait=false --interactive=false
-  now=$(kube get pod "$1" --ignore-not-found \
-    -o 'jsonpath={.metadata.uid}{.metadata.deletionTimestamp}')
-  [[ $now != "$uid" ]] || fail "the update stopped: kubectl didn't delete $1. Check your kuberc"
+  for flag in '' --interactive=false; do
+    confirm_lease
+    # kubectl's own wait can miss the deletion, because the new pod has the same name.
+    kube delete pod "$1" --wait=false ${flag:+"$flag"} </dev/null >/dev/null
+    now=$(kube get pod "$1" --ignore-not-found \
+      -o 'jsonpath={.metadata.uid}{.metadata.deletionTimestamp}')
+    [[ $now == "$uid" ]] || { echo "deleted $1"; return; }
+  done
+  fail "the update stopped: kubectl didn't delete $1. Check your kuberc"
 }
 
 case ${1-} in -h | --help) usage; exit ;; esac

@@ -150,11 +150,13 @@ class Kubectl:
 
     def delete(self, kind: str, name: str, uid: str | None) -> None:
         """Returns once the object with that UID is gone or terminating."""
-        # kubectl's own wait can miss the deletion, because the successor has the same name. A
-        # kuberc can make kubectl ask, and without an answer it deletes nothing and exits with 0.
-        output = self.change("delete", kind, name, "--ignore-not-found", "--wait=false",
-                             "--interactive=false")
-        metadata = (self.get(kind, name) or {}).get("metadata")
-        if metadata and metadata.get("uid") == uid and "deletionTimestamp" not in metadata:
-            raise Failure(f"`kubectl delete {kind} {name}` succeeded, but didn't delete it. Check "
-                          f"your kuberc. kubectl printed: {one_line(output) or 'nothing'}")
+        # A kuberc can make kubectl ask, and without an answer it deletes nothing and exits with 0.
+        # The flag against that comes second, because kubectl before 1.29 rejects it.
+        for flags in [], ["--interactive=false"]:
+            # kubectl's own wait can miss the deletion, because the successor has the same name.
+            output = self.change("delete", kind, name, "--ignore-not-found", "--wait=false", *flags)
+            metadata = (self.get(kind, name) or {}).get("metadata")
+            if not metadata or metadata.get("uid") != uid or "deletionTimestamp" in metadata:
+                return
+        raise Failure(f"`kubectl delete {kind} {name}` succeeded, but didn't delete it. Check your "
+                      f"kuberc. kubectl printed: {one_line(output) or 'nothing'}")

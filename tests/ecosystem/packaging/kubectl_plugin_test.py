@@ -79,7 +79,7 @@ def test_scale_survives_an_interruption_after_each_step(operator):
 
 def test_a_secured_cell_grows_twice_and_keeps_a_claim_that_was_not_recorded(operator):
     operator.deploy_secured()
-    cluster = operator.cluster
+    cluster, operator.kubectl.has_kuberc = operator.cluster, True
     operator.plugin("scale 5", answer="y\n")
     operator.interrupt("scale 3", is_call("scale", "--replicas=3"))
     operator.wait_until(lambda: len(cluster.pods) == 3, "the pods stay")
@@ -106,7 +106,6 @@ def test_replace_survives_an_interruption_after_each_step(operator):
     for option in "", "--discard-volume":
         assert "healthy" in operator.changes_nothing(f"replace holdfast-0 --yes {option}")
     operator.refuses("replace holdfast-3", "no pod holdfast-3")
-    operator.kubectl.has_kuberc = True
     with operator.holder():
         operator.lose_volumes(0)
         empty = operator.uids("claims")[0]

@@ -141,7 +141,7 @@ class Guide:
 
     @contextlib.contextmanager
     def holders(self, ttl="10s", must_keep_locks=True):
-        """Clients in another namespace, configured like the example, must keep their locks."""
+        """Clients in another namespace, like the example job, hold locks. Yields their log."""
         example = yaml.safe_load((self.directory / "example-cronjob.yaml").read_text())
         spec = example["spec"]["jobTemplate"]["spec"]["template"]["spec"]
         spec["containers"][0]["command"] = ["sh", "-c", "".join(
@@ -155,7 +155,7 @@ class Guide:
                                         "holders").stdout
 
         wait_for(lambda: output().count("HELD") == HOLDERS, output, 180, 1)
-        yield
+        yield output
         if must_keep_locks:
             assert "LOST" not in output(), output()
             assert self.shell("ctl ls").count("reports/") == HOLDERS

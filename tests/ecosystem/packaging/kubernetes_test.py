@@ -4,6 +4,7 @@ It needs root, cgroup v1 and a conda program: ./dev test --long kubernetes_test.
 """
 
 import contextlib
+import filecmp
 import json
 import re
 import time
@@ -14,7 +15,7 @@ import engine_host
 from cell import ROOT, wait_for
 from environment import IS_LONG
 from kubernetes_cluster import PROGRAMS, Cluster
-from kubernetes_guide import PAGE, Guide, address_of, block
+from kubernetes_guide import HOLDERS, PAGE, Guide, address_of, block
 from tools import PYTHON, run
 
 pytestmark = [
@@ -202,6 +203,16 @@ def check_scraping(cluster):
              "Prometheus doesn't scrape three pods", 120, 1)
 
 
+def check_console(guide):
+    url = "http://localhost:7420/"
+    if guide.has_tls:
+        guide.cluster.start("kubectl", "exec", "holdfast-0", "--", "lockctl", "console")
+        (url,) = wait_for(lambda: re.findall(
+            r"http://\S+", (guide.cluster.directory / "kubectl.log").read_text()), "no URL", 60, 1)
+    guide.cluster.start("kubectl", "port-forward", "holdfast-0", re.findall(r":(\d+)/", url)[0])
+    guide.cluster.wait_until("sh", "-c", f"curl -fsSL '{url}' | grep -i '<html'")
+
+
 def restore(guide, index=0):
     """Runs the page's `restore` or `recover`. Returns the value of the key `stage`."""
     begun = time.monotonic()
@@ -228,6 +239,7 @@ def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
     guide.shell("kubectl apply -n apps -f example-cronjob.yaml; ctl key put stage saved")
     assert guide.run_job("apps", "report").endswith("reporting\n")
     check_scraping(guide.cluster)
+    check_console(guide)
     guide.follow("Back up the cell")
     guide.follow("Back up the cell", 1)
     guide.run_job("locks", "holdfast-backup")
@@ -259,18 +271,20 @@ def test_100_mb_are_backed_up_fetched_and_restored_over_20_mbit(guide):
                 "-c 48000 /dev/urandom | busybox base64 -w 0 | lockctl key put big/$n; done' "
                 ">/dev/null; ctl key put stage saved")
     slow = f'kubectl() {{ {guide.cluster.add_slow_link("20mbit")} kubectl "$@"; }}\n'
-    with guide.holders():
+    with guide.holders(must_keep_locks=False) as log:
         assert "MB from holdfast-" in guide.shell(slow + block("Back up the cell"))
+        assert (guide.directory / "cell.hf").stat().st_size > 100e6
         guide.follow("Back up the cell", 1)
         guide.run_job("locks", "holdfast-backup")
         (daily,) = guide.cluster.directory.glob("volumes/*/cell-???.hf")
         guide.shell(slow + block("Back up the cell", 2).replace("cell-Mon.hf", daily.name)
                     .replace("cell.hf", "daily.hf"))
-    assert (guide.directory / "daily.hf").read_bytes() == daily.read_bytes()
-    assert (guide.directory / "cell.hf").stat().st_size > 100e6
+        assert filecmp.cmp(guide.directory / "daily.hf", daily, shallow=False)
+        assert "LOST" not in log()
 
-    guide.shell("ctl key put stage later")
-    assert "MB to holdfast-" in guide.shell(slow + block(RESTORE).replace("1m", f"{TTL_S}s"))
+        guide.shell("ctl key put stage later")
+        assert "MB to holdfast-" in guide.shell(slow + block(RESTORE).replace("1m", f"{TTL_S}s"))
+        assert log().count("LOST") == HOLDERS
     assert guide.shell("ctl key get stage").strip() == "saved"
     assert len(guide.shell("ctl key get big/800").strip()) == 64000
 

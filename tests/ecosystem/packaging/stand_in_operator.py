@@ -151,7 +151,8 @@ class Operator:
             assert uid in json.dumps(self.config_maps()["holdfast-progress"])
             assert not any(each["address"].startswith(f"holdfast-{index}.") and (
                 each["voter"] or each["role"] == "unreachable") for each in self.members(index))
-            self.deleted_claims.append(uid)
+            if call.options.interactive or not self.kubectl.has_kuberc:
+                self.deleted_claims.append(uid)
 
     # -- the cell ----------------------------------------------------------------------------------
 

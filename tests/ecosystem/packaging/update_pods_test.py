@@ -31,7 +31,7 @@ def test_each_pod_is_deleted_only_while_the_others_are_ready(operator):
     cluster, ready_at_deletion = operator.cluster, []
 
     def count_ready_pods(call):
-        if call.verb == "delete" and call.is_change:
+        if call.options.interactive and call.is_change:
             with cluster.lock:
                 ready_at_deletion.append(sum(cluster.is_ready(pod) and not pod.is_deleted
                                              for pod in cluster.pods.values()))
