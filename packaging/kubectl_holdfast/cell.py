@@ -19,6 +19,10 @@ STATUS_TIMEOUT_S, CHANGE_TIMEOUT_S = 5, 30
 EXEC_ALLOWANCE_S = 15  # for kubectl to reach the container
 # Exit codes of lockctl that a retry can't change: invalid, over a limit, denied, unsupported.
 PERMANENT_ERRORS = (2, 73, 77, 78)
+IDLE_CONDITION = '[ -n "$MAINTENANCE" ] && ! busybox pidof holdfastd >/dev/null'
+EXIT_IDLE = 99
+# In a container without a daemon, lockctl would wait for its whole timeout.
+UNLESS_IDLE = ("sh", "-c", f'if {IDLE_CONDITION}; then exit {EXIT_IDLE}; fi; exec "$@"', "sh")
 # Cells from older manifests have addresses without a namespace.
 POD_ADDRESS = re.compile(rf"{NAME}-([0-9]+)\.{NAME}(?:\.([^.:]+)(?:\.svc(?:\.[^:]*)?)?)?:[0-9]+")
 
@@ -125,9 +129,11 @@ class Cell:
         return f"{pod_name(index)}.{NAME}.{self._kubectl.namespace}.svc:7420"
 
     def _lockctl(self, index: int, timeout_s: int, *arguments: str) -> Json:
-        done = self._kubectl.exec(pod_name(index), "lockctl", "-o", "json", "--timeout",
-                                  f"{timeout_s}s", *arguments,
+        done = self._kubectl.exec(pod_name(index), *UNLESS_IDLE, "lockctl", "-o", "json",
+                                  "--timeout", f"{timeout_s}s", *arguments,
                                   timeout_s=timeout_s + EXEC_ALLOWANCE_S)
+        if done.returncode == EXIT_IDLE:
+            raise NotYet(f"{pod_name(index)} is in maintenance")
         # `members` prints its result even if it then fails because it has found two cells.
         if result := find_object(done.stdout):
             return result

@@ -19,7 +19,7 @@ import os
 from dataclasses import dataclass
 from typing import IO
 
-from .cell import EXEC_ALLOWANCE_S, find_error, find_object
+from .cell import EXEC_ALLOWANCE_S, IDLE_CONDITION, find_error, find_object
 from .cluster import DATA_DIR, pod_name
 from .console import Failure, NotYet, one_line, say
 from .kubectl import Kubectl
@@ -31,7 +31,7 @@ EXIT_NOT_IDLE = 3
 DIGEST_LENGTH = 64
 
 IS_IDLE = f"""
-[ -n "$MAINTENANCE" ] && ! busybox pidof holdfastd >/dev/null ||
+{IDLE_CONDITION} ||
   {{ echo "the pod is not in maintenance" >&2; exit {EXIT_NOT_IDLE}; }}
 """
 
