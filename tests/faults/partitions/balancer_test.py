@@ -153,7 +153,10 @@ def test_new_clients_leave_a_node_that_waits_to_join(tmp_path):
             assert connect().lock(f"job-{i}").try_acquire()
 
 
-def test_a_real_outage_costs_few_handshakes(tmp_path, measured):
+# One handshake replaces a lost connection. With a long TTL, the probes follow after at least 1, 3,
+# 7 and 15 s. With the default, up to eight fit before the deadline.
+@pytest.mark.parametrize("ttl, most", [(60, 5), (TTL, 9)])
+def test_a_real_outage_costs_few_handshakes(tmp_path, measured, ttl, most):
     outage_s = 16
     with behind_balancer("nginx", "required", tmp_path) as (net, cell, connect):
         def handshakes():
@@ -161,16 +164,13 @@ def test_a_real_outage_costs_few_handshakes(tmp_path, measured):
                 return cell.value(3, "tls_handshakes_total", result="done")
 
         cell.change("leader", "transfer", 1)
-        grants = [connect().lock(f"job-{i}", ttl=60).acquire(timeout=30) for i in range(HOLDERS)]
+        grants = [connect().lock(f"job-{i}", ttl=ttl).acquire(timeout=30) for i in range(HOLDERS)]
         before = handshakes()
         cell.kill(1)
         cell.kill(2)
         time.sleep(outage_s)
         each = (handshakes() - before) / HOLDERS
         measured(f"{each:.1f} handshakes per client in {outage_s} s")
-        # One replaces a lost connection. The probes follow after at least 1, 3, 7 and 15 s.
-        assert 1 <= each <= 5
-        cell.start(1, 2)
-        cell.wait_leader()
-        for grant in grants:
-            grant.release()
+        assert 1 <= each <= most
+        assert [grant.held for grant in grants] == [ttl > outage_s] * HOLDERS
+        cell.start(1, 2)  # so that the clients can close their leases

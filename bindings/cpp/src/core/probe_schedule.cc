@@ -7,6 +7,7 @@
 namespace holdfast::client {
 
 base::Instant ProbeSchedule::next(base::Instant leases_end, base::Instant calls_end) const {
+  if (since_ == base::kNever) return base::kNever;
   base::Duration delay = kFirstProbeDelay * (int64_t{1} << std::min(count_, kMaxProbeDoublings));
   delay = delay + delay * jitter_percent_ / 100;
   const auto fit_before = [&](base::Instant deadline) {
@@ -18,6 +19,15 @@ base::Instant ProbeSchedule::next(base::Instant leases_end, base::Instant calls_
   fit_before(leases_end);
   if (count_ < kProbesForCalls) fit_before(calls_end);
   return since_ + delay;
+}
+
+void ProbeSchedule::postpone(base::Instant now) {
+  if (since_ != base::kNever) since_ = now;
+}
+
+void ProbeSchedule::on_leader_found() {
+  since_ = base::kNever;
+  count_ = 0;
 }
 
 void ProbeSchedule::on_ended(base::Instant now) {

@@ -5,6 +5,7 @@
 // handshake. So the delay doubles, but leaves room for further probes before a deadline.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 
 #include "lockcore/base/random.h"
@@ -26,16 +27,19 @@ class ProbeSchedule {
   uint32_t count() const { return count_; }
   base::Instant next(base::Instant leases_end, base::Instant calls_end) const;
 
-  void postpone(base::Instant now) { since_ = now; }  // the delay starts again
+  // Only the first search starts the delay. A client without leases searches anew for each call,
+  // and no single search may last as long as the delay.
+  void on_search(base::Instant now) { since_ = std::min(since_, now); }
+  void postpone(base::Instant now);  // restarts the delay, if it has started
   void on_ended(base::Instant now);
-  void on_leader_found() { count_ = 0; }
+  void on_leader_found();
 
  private:
   void draw_jitter();
 
   base::Random random_;
-  base::Instant since_;
-  uint32_t count_ = 0;  // probes since a leader was last found
+  base::Instant since_ = base::kNever;  // the start of the delay
+  uint32_t count_ = 0;                  // probes since a leader was last found
   int64_t jitter_percent_ = 0;
 };
 

@@ -244,7 +244,7 @@ void Router::close_all(Effects& fx) {
   for (Endpoint& endpoint : endpoints_) endpoint.close_racing(fx);
   lose_leader();
   seeking_ = false;
-  close_needless_probe(fx);
+  drop_probe(fx);
 }
 
 void Router::on_connected(ConnectionId connection, Instant now, Route route) {

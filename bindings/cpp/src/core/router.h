@@ -198,7 +198,7 @@ class Router {
   base::Instant probe_due_at() const;
   void on_probe_due(base::Instant now, Effects& fx);
   void close_probe(base::Instant now, Effects& fx);
-  void close_needless_probe(Effects& fx);
+  void drop_probe(Effects& fx);
   void forget_probe(base::Instant now);
 
   // router_relays.cc

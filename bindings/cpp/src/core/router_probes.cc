@@ -6,6 +6,7 @@
 // connection continues, so probing doesn't delay the recovery from a real outage.
 #include <algorithm>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "bindings/cpp/src/core/router.h"
@@ -21,26 +22,32 @@ bool Router::lacks_news_of_leader() const {
   const auto names_one = [](const Endpoint& it) {
     return it.is_up() && it.current()->names != kNoNode;
   };
-  return seeking_ && std::ranges::none_of(endpoints_, names_one);
+  return !view_.is_following() && std::ranges::none_of(endpoints_, names_one);
 }
 
-// A leader is known to a majority. If the endpoints lead to a majority of the members, as their
-// aliases do, the search queries those, and a probe would find nothing more.
+// A leader is known to a majority. If the endpoints lead to a majority of the members, the search
+// queries those, and a probe would find nothing more.
 bool Router::has_addresses_of_majority() const {
-  std::set<uint64_t> nodes;
   size_t members = cell_.members.size();
+  for (const Endpoint& it : endpoints_) members = std::max(members, it.cell().members.size());
+  // A disconnected endpoint may be a dead load balancer, whose last node is no longer within reach.
+  // But with an endpoint for each member, they are taken to be the members' aliases.
+  const bool are_aliases = configured_ >= members;
+  std::set<uint64_t> nodes;
   for (const Endpoint& endpoint : endpoints_) {
     const Observed& seen = endpoint.seen();
-    if (!endpoint.keep || !seen.was_direct || seen.cell.id == 0) continue;
-    nodes.insert(seen.node_id);
-    members = std::max(members, seen.cell.members.size());
+    const bool is_current =
+        endpoint.is_identified() || are_aliases || cell_.lists(endpoint.address);
+    if (is_current && endpoint.keep && seen.was_direct && seen.cell.id != 0) {
+      nodes.insert(seen.node_id);
+    }
   }
   return nodes.size() > members / 2;
 }
 
 // An unanswered ping means that the node may be frozen, which router_redial.cc handles.
 uint32_t Router::endpoint_to_probe() const {
-  if (!lacks_news_of_leader() || HF_MUTANT(stays_with_leaderless_node)) return kNoNode;
+  if (!seeking_ || !lacks_news_of_leader() || HF_MUTANT(stays_with_leaderless_node)) return kNoNode;
   std::vector<uint32_t> balancers;
   for (uint32_t i = 0; i < configured_; ++i) {
     if (!endpoints_[i].is_identified() || endpoints_[i].current()->asked) continue;
@@ -113,10 +120,9 @@ void Router::close_probe(Instant now, Effects& fx) {
   forget_probe(now);
 }
 
-void Router::close_needless_probe(Effects& fx) {
-  if (!probe_ || lacks_news_of_leader()) return;
-  fx.closes.push_back(probe_->connection.id);
-  probe_.reset();
+// Unlike close_probe(), this doesn't lengthen the next delay.
+void Router::drop_probe(Effects& fx) {
+  if (probe_) fx.closes.push_back(std::exchange(probe_, std::nullopt)->connection.id);
 }
 
 void Router::forget_probe(Instant now) {

@@ -101,7 +101,8 @@ void Router::close_replaced(Effects& fx) {
     if (endpoint.earlier_attempts() == 0) continue;
     if (endpoint.is_identified() || leader() != 0) endpoint.close_racing(fx);
   }
-  close_needless_probe(fx);
+  // A probe outlives the call that caused it, because the next call may be as short.
+  if (probe_ && !lacks_news_of_leader()) drop_probe(fx);
 }
 
 // Reconnects to disconnected members while there is still a leader. Otherwise, when a restarted

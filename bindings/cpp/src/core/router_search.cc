@@ -18,7 +18,7 @@ void Router::seek(Instant now, Effects& fx) {
   if (view_.is_following() || seeking_) return;
   seeking_ = true;
   seeking_since_ = now;
-  probes_.postpone(now);
+  probes_.on_search(now);
   const std::string reason =
       view_.is(View::kDoubted) ? ", since " + presumed_address() + " does not respond" : "";
   fx.log(LogLevel::debug, "searching for the leader" + reason);

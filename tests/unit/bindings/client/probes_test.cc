@@ -176,6 +176,37 @@ TEST_CASE_FIXTURE(BehindBalancer, "probes: they back off during an outage") {
   CHECK(probes() - early <= 8);
 }
 
+TEST_CASE("probes: they continue if each call is shorter than their delay") {
+  for (const int64_t timeout_ms : {300, 5000}) {
+    BehindBalancer s(timeout_ms);
+    Ref ref = 0;
+    const auto keep_calling = [&](int64_t ms) {
+      for (; ms > 0 && s.count<DescribeRequest>() == 0; ms -= 100) {
+        if (ref == 0 || s.completed(ref)) s.read(++ref);
+        s.run(100);
+      }
+    };
+    s.elect(0);
+    keep_calling(60'000);
+    CHECK(s.probes() <= 12);
+    s.cut_off(1);
+    s.route = 2;
+    keep_calling(13'000);
+    CHECK(s.count<DescribeRequest>() == 1);
+  }
+}
+
+TEST_CASE("probes: a dead second load balancer doesn't prevent them") {
+  Stage s({"a:2", "b:2"});
+  s.begin_session();
+  s.kill('b');
+  s.kill('c');
+  s.elect(0);
+  const int before = s.nodes['a'].dialled;
+  s.run(9000);
+  CHECK(s.nodes['a'].dialled - before > 2);
+}
+
 TEST_CASE("probes: several fit before the holder must stop") {
   for (const int64_t margin_ms : {0, 4000}) {
     BehindBalancer s(/*timeout_ms=*/60'000);
