@@ -96,13 +96,17 @@ async def test_stop_cancels_once_and_waits_for_the_work(lead, work, stop, connec
 
 
 @in_loop
-async def test_each_cancellation_of_the_caller_is_passed_on(lead, work, connection, name, caplog):
+async def test_each_cancellation_of_the_caller_is_passed_on(lead, work, stop, connection, name,
+                                                            caplog):
     leading = lead(work)
     grant = await work.grants.get()
     for _ in range(3):
         leading.cancel()
         await work.expect_one_cancellation()
         assert grant.held and not leading.done()
+    stop.set()
+    await asyncio.sleep(SEVERAL_POLLS_S)
+    assert work.cancellations.empty()
     work.may_return.set()
     await asyncio.wait([leading])
     assert leading.cancelled()

@@ -58,7 +58,7 @@ async def _serve_term(candidate: Candidate, grant: holdfast.Grant, work: Work,
             failure = await _run_in_caller(grant, work) if grant.held else None
         else:
             grant._is_shutting_down = lambda: candidate.is_stopped() or is_cancelled()
-            failure = await _run_in_own_task(candidate, grant, work, stop)
+            failure = await _run_in_own_task(candidate, grant, work, stop, is_cancelled)
     was_cancelled = is_cancelled()
     if isinstance(failure, asyncio.CancelledError) and (was_cancelled or grant.should_stop):
         failure = None
@@ -85,7 +85,8 @@ async def _run_in_caller(grant: holdfast.Grant, work: Work) -> BaseException | N
 
 
 async def _run_in_own_task(candidate: Candidate, grant: holdfast.Grant, work: Work,
-                           stop: asyncio.Event) -> BaseException | None:
+                           stop: asyncio.Event,
+                           is_cancelled: Callable[[], bool]) -> BaseException | None:
     """Returns what the work raised. A loss cancels its task once, and so does `stop`."""
     failure: BaseException | None = None
 
@@ -101,7 +102,8 @@ async def _run_in_own_task(candidate: Candidate, grant: holdfast.Grant, work: Wo
         # Polling would often cancel the cleanup of work that has already seen should_stop.
         await stop.wait()
         candidate.shut_down()
-        worker.cancel()
+        if not is_cancelled():  # that cancellation was passed on, and the work may be cleaning up
+            worker.cancel()
 
     worker = asyncio.create_task(call_work(), name="holdfast-leader")
     stopper = asyncio.create_task(cancel_when_stopped(), name="holdfast-stop")
