@@ -35,6 +35,8 @@ import javax.net.ssl.SSLParameters;
  * becomes overdue, and is retried anyway.
  */
 final class Transport {
+  private static final String NO_LEADER =
+      "{\"error\":{\"code\":\"unavailable\",\"message\":\"the node found no leader\"}}";
   private static final int MAX_THREADS = 16;
   private static final Predicate<String> IS_CELL_ID =
       Pattern.compile("[0-9a-f]{16}").asMatchPredicate();
@@ -198,7 +200,9 @@ final class Transport {
       String cell = head.headers().firstValue("Holdfast-Cell").filter(IS_CELL_ID).orElse("");
       String leader = head.headers().firstValue("Holdfast-Leader").orElse("");
       if (closesAfter.test(head.statusCode())) {
-        response.complete(new Response(head.statusCode(), cell, leader, ""));
+        // Only a node sends its cell's ID. Its rejection must not be mistaken for a proxy's.
+        String text = cell.isEmpty() ? "" : NO_LEADER;
+        response.complete(new Response(head.statusCode(), cell, leader, text));
         return new Cancelling();
       }
       // Complete here, because the future of sendAsync() fails if it can't start a thread.
