@@ -84,18 +84,35 @@ await() {
   done
 }
 
+# The script also works for a user who may not read ConfigMaps.
+lease() { kube get configmap holdfast-lease --ignore-not-found -o "jsonpath=$1" || :; }
+lease_state() { lease '{.data.token}{.data.renewals}'; }
+
+# A killed command leaves its lease behind, which expires once it stops being renewed.
+expired_lease=
+wait_out_lease() {
+  [[ -z ${HOLDFAST_PLUGIN_HOLDS_LEASE-} ]] || return 0
+  expired_lease=$(lease_state)
+  [[ -n $expired_lease ]] || return 0
+  local seconds
+  seconds=$(lease '{.data.seconds}')
+  [[ $seconds =~ ^1?[0-9](\.[0-9]+)?$ ]] || seconds=20
+  echo "waiting ${seconds}s to see whether a command of kubectl holdfast is still running"
+  sleep "$seconds"
+  confirm_lease
+}
+
 # `kubectl holdfast update` renews its lease before it responds, and can't respond if it was killed.
 confirm_lease() {
-  local response holder
+  local response state
   if [[ -n ${HOLDFAST_PLUGIN_HOLDS_LEASE-} ]]; then
     echo "is the lease still held?"
     read -r response || :
     [[ $response == yes ]] || fail "the update stopped: the plugin has lost its lease"
   else
-    # The script also works for a user who may not read ConfigMaps.
-    holder=$(kube get configmap holdfast-lease --ignore-not-found -o 'jsonpath={.data.holder}') || :
-    [[ -z $holder ]] ||
-      fail "the update stopped: $holder is running. If it was killed, run it again first"
+    state=$(lease_state)
+    [[ -z $state || $state == "$expired_lease" ]] ||
+      fail "the update stopped: $(lease '{.data.holder}') is running"
   fi
 }
 
@@ -119,6 +136,7 @@ case ${1-} in -h | --help) usage; exit ;; esac
 [[ "$stable_seconds $attempts" =~ ^[1-9][0-9]*\ [1-9][0-9]*$ ]] || { usage >&2; exit 2; }
 replicas=$(field statefulset/holdfast '{.spec.replicas}')
 ((replicas >= 3)) || fail "a cell of $replicas pods can't be updated without an outage"
+wait_out_lease
 
 # Pods that aren't ready go first, because the update may be what repairs them.
 pods=()

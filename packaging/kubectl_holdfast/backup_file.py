@@ -6,7 +6,6 @@ A backup and a node's state database have the same format. lockctl, in a pod, do
 from __future__ import annotations
 
 import contextlib
-import sqlite3
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,8 +32,14 @@ class Summary:
 
 def summarize(path: Path) -> Summary:
     try:
+        import sqlite3  # some builds of Python lack it, and the other commands don't need it
+    except ImportError:
+        raise Failure("this command needs a Python that has the module sqlite3") from None
+    try:
         with contextlib.closing(sqlite3.connect(f"{path.resolve().as_uri()}?immutable=1",
                                                 uri=True)) as database:
+            # With this, SQLite before 3.37 tolerates the STRICT tables. The file stays read-only.
+            database.execute("PRAGMA writable_schema = ON")
             database.row_factory = sqlite3.Row
             meta = dict(database.execute("SELECT * FROM meta").fetchone())
             tables = {table["name"] for table in database.execute("SELECT name FROM sqlite_master")}

@@ -95,9 +95,10 @@ class Lease:
             expired = self.wait_until_free()
             try:
                 return self._write(expired)
-            except Failure:
+            except Failure as failure:
                 if data_of(self._read()) == data_of(expired):  # no other command was faster
-                    raise
+                    raise Failure(f"can't take the lease in the ConfigMap {LEASE}, for which "
+                                  f"plugin-role.yaml has the rights: {failure}") from None
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:

@@ -66,7 +66,7 @@ class BackupFile:
     def notes(self, cells: set[str]) -> list[str]:
         summary = self._summary
         notes = [f"the backup is from cell {summary.cell or '(not recorded)'}, at revision "
-                 f"{summary.revision}, and its age is {summary.age}."]
+                 f"{summary.revision}, and its age is {summary.age}, counted from its last change."]
         if summary.cell and cells and summary.cell not in cells:
             notes.append("WARNING: the backup is from another cell than the one that it replaces, "
                          f"{', '.join(sorted(cells))}.")

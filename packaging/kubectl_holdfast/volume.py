@@ -29,6 +29,7 @@ HEADROOM_BYTES = 8 << 20
 EXIT_LIMIT, EXIT_IO, EXIT_INVALID = 73, 74, 78  # of lockctl
 EXIT_NOT_IDLE = 3
 DIGEST_LENGTH = 64
+DAEMON_FILES = {"starts", "reserve"}  # a daemon creates these, and `snapshot restore` doesn't
 
 IS_IDLE = f"""
 {IDLE_CONDITION} ||
@@ -196,6 +197,12 @@ class Files:
     def is_original(self) -> bool:
         return not (self.is_archived or self.old or self.has_incoming)
 
+    @property
+    def are_old_ones_unused(self) -> bool:
+        """The files from before this run are a node's that has never started."""
+        names = self.old if self.is_archived else {*self.old, *self.current}
+        return "log.db" in names and not names & DAEMON_FILES
+
 
 def digest_lines(digests: dict[str, str]) -> str:
     return "\n".join(f"{digest}  {name}" for name, digest in digests.items())
@@ -274,6 +281,10 @@ class Volume:
         target.truncate(size)
         if digest_of(target) != expected:
             raise NotYet(f"the backup from {self.pod} arrived incomplete or corrupt")
+
+    def has_run_since_swap(self) -> bool:
+        script = '\n[ ! -e "$work/archived" ] || ls'
+        return bool(DAEMON_FILES & set(self._shell(script).decode(errors="replace").splitlines()))
 
     # -- in maintenance ----------------------------------------------------------------------------
 

@@ -10,6 +10,8 @@ own phases keep `restore` and `recover` from resuming on volumes that were moved
 
 from __future__ import annotations
 
+import contextlib
+
 from .. import preflight
 from ..cluster import FIRST_PODS, IDS, MAINTENANCE, NAME, StatefulSet
 from ..console import Failure, NotYet, say
@@ -32,9 +34,6 @@ def plan(deployment: Deployment) -> Plan:
         raise Failure(f"the `{progress.command}` has reached the phase {STARTING}, {MAY_HAVE_RUN}. "
                       f"Run `{progress.command}` again to finish it. {START_OVER_ADVICE}")
     stateful_set, abort = deployment.cluster.stateful_set(), Abort(deployment, progress)
-    # Volumes without a running cell may be snapshots, or left from an abandoned restore.
-    starts_daemons = not (stateful_set is None or progress.applies_manifest
-                          or progress.was_in_maintenance)
     if stateful_set and not progress.applies_manifest and progress.replicas is None:
         progress.replicas = derive_replicas(deployment, stateful_set, abort.pod_count)
     scales = (stateful_set is not None and not progress.applies_manifest
@@ -44,10 +43,19 @@ def plan(deployment: Deployment) -> Plan:
     if has_swapped:
         abort.check_volumes()
 
+    if stateful_set and abort.finds_abandoned_restore():
+        obstacle = ("they are from an earlier restore that was abandoned, and may overlap with the "
+                    "holders of the cell before it, which is in old.*. Run `restore` with a backup")
+    elif stateful_set is None or progress.applies_manifest or progress.was_in_maintenance:
+        obstacle = ("the cell wasn't running before, and starting it on volume snapshots would "
+                    "issue tokens twice. Run `restore` or `recover`, or delete the StatefulSet "
+                    + NAME)
+    else:
+        obstacle = ""
+    starts_daemons = not obstacle
+
     steps = Plan("The old cell is back. See `kubectl holdfast status`." if starts_daemons else
-                 "The volumes have their old files. No daemon was started, because the cell wasn't "
-                 "running before, and starting it on volume snapshots would issue tokens twice. "
-                 f"Run `restore` or `recover`, or delete the StatefulSet {NAME}.")
+                 f"The volumes have their old files. No daemon was started, because {obstacle}.")
     steps.premise = progress.run
     steps.notes.append(f"the `{progress.command}` is in the phase {progress.phase}.")
     steps.notes += deployment.notes_on_deleted_claims()
@@ -91,6 +99,16 @@ class Abort(Maintenance):
         if not self._cluster.ids_or_defaults().in_maintenance:
             raise Failure(f"{MAINTENANCE} was removed from {IDS} after the volumes were swapped, "
                           f"{MAY_HAVE_RUN}. {START_OVER_ADVICE}")
+
+    def finds_abandoned_restore(self) -> bool:
+        """Deleting the record of an earlier restore leaves its new files, which never ran, in the
+        old cell's place. Those are on every swapped volume, so a pod that is down is skipped."""
+        for index, pod in self._cluster.pods().items():
+            if index < FIRST_PODS and pod.is_running:
+                with contextlib.suppress(NotYet):
+                    if (files := self.volumes[index].files()) and files.are_old_ones_unused:
+                        return True
+        return False
 
     def check_volumes(self) -> None:
         self._require_maintenance()

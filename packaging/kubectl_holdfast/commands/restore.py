@@ -16,6 +16,7 @@ the command has come:
 
 from __future__ import annotations
 
+import contextlib
 import secrets
 import shutil
 import tarfile
@@ -66,6 +67,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
         steps.notes += preflight.check_old_cell(deployment, progress, view)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
+        restore.refuse_if_new_cell_has_run(asks_all=False)
     steps.notes += source.notes({each.cell for each in views} - {""})
     steps.notes += deployment.notes_on_deleted_claims()
     steps.notes += [f"the spare claim {claim_name(index)} needs a pod too, and is kept."
@@ -172,10 +174,13 @@ class Restore(Maintenance):
         Only a new pod shows whether it can be scheduled, and whether its image and Secrets exist.
         """
         pods = self._cluster.pods()
+        voters = [node.pod for node in view.members if node.is_voter]
+        ready = {index for index, pod in pods.items() if pod.is_ready and index in voters}
+        # The trial must not cost the cell its quorum, so there may be no pod to try.
         followers = [index for index in range(min(replicas, self.pod_count))
-                     if view.leader and index != view.leader.pod]
-        # If a pod is already down, the cell may need all the others.
-        followers.sort(key=lambda index: index in pods and pods[index].is_ready)
+                     if view.leader and index != view.leader.pod
+                     and len(ready - {index}) > len(voters) // 2]
+        followers.sort(key=lambda index: index in ready)
         for indexes, goal, advice in (
                 (range(replicas, self.pod_count), "the pods of the spare claims to run",
                  "Their volumes may have old nodes, which must be archived. Let these pods run, or "
@@ -217,7 +222,23 @@ class Restore(Maintenance):
             raise Failure(f"{str(failure).rstrip('.')}. The old cell's data is unchanged, and "
                           "`kubectl holdfast abort` goes back to it.") from None
 
+    def refuse_if_new_cell_has_run(self, *, asks_all: bool) -> None:
+        """If a majority has run, placing the same files again would issue their tokens twice."""
+        def has_run(volume: Volume) -> bool:
+            if asks_all:
+                return self.on(volume, "show its files", volume.has_run_since_swap)
+            with contextlib.suppress(NotYet):
+                return volume.has_run_since_swap()
+            return False
+
+        if self._progress.phase == COPYING and sum(map(has_run, self.volumes[:SIZE])) > SIZE // 2:
+            raise Failure("the new cell has run since the swap, so finishing the "
+                          f"`{self._progress.command}` would discard its changes and issue its "
+                          f"tokens again. {START_OVER_ADVICE}")
+
     def copy(self) -> None:
+        self.refuse_if_new_cell_has_run(asks_all=True)
+
         def copy(volume: Volume) -> None:
             files = self._progress.files_of(volume.index)
             if self._progress.phase != COPYING or not volume.has_exactly(files):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator
 
 from ..cell import Node, View
@@ -80,8 +81,9 @@ def rows(replicas: int, pods: dict[int, Pod], members: list[Node]) -> Iterator[t
 
 
 def unfinished_commands(deployment: Deployment) -> Iterator[str]:
-    if lease := deployment.kubectl.get("configmap", LEASE):
-        yield f"{holder_of(lease)} is running, or was killed"
+    with contextlib.suppress(Failure):  # a user who only watches may not be allowed to read it
+        if lease := deployment.kubectl.get("configmap", LEASE):
+            yield f"{holder_of(lease)} is running, or was killed"
     for key in deployment.journal.keys():
         if key == RESTORE and (progress := deployment.journal.progress()):
             yield deployment.describe_unfinished(progress)

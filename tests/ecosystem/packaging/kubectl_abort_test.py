@@ -131,6 +131,40 @@ def test_abort_refuses_if_the_new_cell_may_have_run_or_the_old_files_are_gone(op
     operator.refuses("abort", "the phase starting")
 
 
+def test_a_new_cell_that_has_run_is_not_placed_again(operator):
+    deploy_with_a_stale_backup(operator)
+    assert operator.interrupt(RESTORE, swaps(1))
+    operator.set_ids(MAINTENANCE="")
+    operator.restart(0, 1)
+    operator.wait_until(lambda: operator.attempt_lockctl(0, "key", "put", "stage", "new")[0],
+                        "the new cell doesn't start")
+    operator.set_ids(MAINTENANCE="true")
+    operator.refuses(RESTORE, "the new cell has run")
+
+    # Without its pods, the command can see that only after it has restarted them.
+    with operator.cluster.lock:
+        operator.cluster.stateful_set["spec"]["replicas"] = 0
+    operator.wait_until(lambda: not operator.cluster.pods, "the pods stay")
+    before = files_in(operator.volume(0))
+    assert "the new cell has run" in operator.plugin(RESTORE + " --yes", status=1)
+    assert files_in(operator.volume(0)) == before
+
+
+@pytest.mark.parametrize("swaps_again", [False, True])
+def test_the_files_of_an_abandoned_restore_are_not_started(operator, swaps_again):
+    deploy_with_a_stale_backup(operator)
+    assert operator.interrupt(RESTORE, swaps(2))
+    operator.set_ids(MAINTENANCE="")  # the pods stay idle
+    with operator.cluster.lock:
+        del operator.cluster.config_maps["holdfast-progress"]
+    operator.cluster.daemon_events.clear()
+    assert operator.interrupt(RESTORE, swaps(2) if swaps_again else
+                              lambda call: operator.progress().get("phase") == "generating")
+    assert "an earlier restore that was abandoned" in operator.plugin("abort --yes")
+    assert operator.config_maps()["holdfast-ids"]["MAINTENANCE"]
+    assert not operator.cluster.daemon_events
+
+
 def test_no_daemon_starts_on_volumes_that_may_be_snapshots(operator):
     operator.deploy_secured()
     cluster = operator.cluster

@@ -195,6 +195,25 @@ def test_a_working_cell_is_stopped_only_if_its_pods_can_run_again(operator):
     assert operator.uids("claims") == claims and not (operator.volume(3) / "log.db").exists()
 
 
+def test_the_trial_restart_spares_a_follower_that_the_quorum_needs(operator):
+    operator.deploy()
+    operator.plugin("backup cell.hf")
+    with operator.cluster.lock:
+        operator.cluster.stateful_set["spec"]["replicas"] = 2
+    operator.wait_until_ready(2)
+    if operator.view(2)["leader"] != 1:  # a trial would then begin with holdfast-1
+        operator.lockctl("leader transfer 1")
+    deleted = []
+
+    def note_deletion(call):
+        if (call.verb, call.targets[:1]) == ("delete", ["pod"]):
+            deleted.append(int(call.targets[1][-1]))
+
+    operator.kubectl.before = note_deletion
+    operator.plugin("restore cell.hf --longest-ttl 1s --yes")
+    assert deleted[:2] == [0, 1]  # the cell is stopped in the order of its pods
+
+
 def test_recover_takes_the_newest_volume_and_waits_for_every_daemon_and_the_ttl(operator):
     operator.deploy()
     cluster = operator.cluster

@@ -41,6 +41,9 @@ os._exit((server.recv(1) or [1])[0])
 READY = '{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp}'
 JSONPATHS = {
     "jsonpath={.data.holder}": lambda found: found["data"]["holder"],
+    "jsonpath={.data.seconds}": lambda found: found["data"]["seconds"],
+    "jsonpath={.data.token}{.data.renewals}":
+        lambda found: found["data"]["token"] + found["data"]["renewals"],
     "jsonpath={.metadata.uid}": lambda found: found["metadata"]["uid"],
     "jsonpath={.metadata.uid}{.metadata.deletionTimestamp}":
         lambda found: found["metadata"]["uid"] + found["metadata"].get("deletionTimestamp", ""),

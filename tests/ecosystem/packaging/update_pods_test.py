@@ -104,3 +104,15 @@ def test_update_refuses_other_replicas_or_ids_a_manifest_without_tls_and_a_delet
     operator.manifest.write_text(secured)
     operator.cluster.claims[1].is_deleted = True
     operator.refuses("update", "data-holdfast-1 is being deleted")
+
+
+def test_the_script_waits_out_a_killed_commands_lease_but_stops_for_a_renewed_one(operator):
+    operator.deploy()
+    lease = {"holder": "a command", "token": "t", "seconds": "1", "renewals": "1"}
+    with operator.cluster.lock:
+        operator.cluster.config_maps["holdfast-lease"] = {"metadata": {"name": "holdfast-lease"},
+                                                          "data": lease}
+    operator.kubectl.before = lambda call: lease.update(renewals=str(int(lease["renewals"]) + 1))
+    assert update_pods(operator, 60) == (1, "the update stopped: a command is running", set())
+    operator.kubectl.before = lambda call: None
+    assert update_pods(operator, 60) == (0, "replaced all 3 pods", {0, 1, 2})
