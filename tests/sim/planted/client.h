@@ -43,6 +43,9 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"first_cell_is_taken", "S5", 1600, "a cell is used before the other endpoints are heard"},
     {"refusal_means_gone", "S5", 6400, "a client leaves a cell whose nodes refuse connections"},
     {"named_cell_unchecked", "S5", 6400, "a new client uses a stray cell despite its cell:ID"},
+});
+
+constexpr std::array kOfItsConnections = std::to_array<Mutant>({
     // -- thin links and slow disks
     {"arriving_bytes_unheard", "G11", 1600, "a leader is silent until its whole answer has come"},
     {"upload_gets_no_time", "G11", 1600, "a leader must answer before the request has arrived"},
