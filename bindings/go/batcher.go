@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"path"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,7 +67,7 @@ func (b *batcher) admit(r *race, t *attempt) bool {
 	}
 	if next == nil || len(next.members) == maxChanges || len(next.items)+len(item) > maxChangesBytes {
 		next = &batch{}
-		next.ctx, next.cancel = context.WithTimeout(b.cell.ctx, longestAttempt)
+		next.ctx, next.cancel = withTimeout(b.cell.ctx, longestAttempt)
 		b.pending[t.target] = next
 		go b.send(t.target, next)
 	}
@@ -124,7 +123,7 @@ func (b *batcher) send(to target, full *batch) {
 	for seen := 0; seen < len(full.members) && b.pending[to] == full; {
 		seen = len(full.members)
 		b.mutex.Unlock()
-		runtime.Gosched()
+		yield()
 		b.mutex.Lock()
 	}
 	if b.pending[to] == full {

@@ -218,7 +218,7 @@ func (c *cell) ask(ctx, other context.Context, r request) (*answer, error) {
 	case <-other.Done():
 		return nil, c.unreachable(other.Err())
 	}
-	overdue := time.AfterFunc(attemptTimeout(r.ttl), func() { <-c.starts })
+	overdue := afterFunc(attemptTimeout(r.ttl), func() { <-c.starts })
 	defer func() {
 		if overdue.Stop() {
 			<-c.starts
@@ -240,7 +240,7 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 
 // askOrGiveUp is like askInTurn, but fails after giveUpAfter, and returns a rejection as an error.
 func (c *cell) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
-	patient, cancel := context.WithTimeout(ctx, giveUpAfter)
+	patient, cancel := withTimeout(ctx, giveUpAfter)
 	defer cancel()
 	r.givesUp = true
 	got, err := c.askInTurn(patient, r)

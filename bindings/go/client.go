@@ -79,7 +79,7 @@ func (c *Client) Close() error {
 
 	defer c.cell.log.flush()
 	defer c.cell.close()
-	impatience := time.AfterFunc(closeWithin, c.cell.cancel)
+	impatience := afterFunc(closeWithin, c.cell.cancel)
 	c.pending.Wait()
 	if !impatience.Stop() {
 		return c.cell.unreachable(ErrUnavailable)
@@ -240,7 +240,7 @@ func (c *Client) recycle(s *Session) {
 	c.withdrawal = withdrawal
 	go func() {
 		defer close(withdrawal)
-		ctx, cancel := context.WithTimeout(c.ctx, shorter(s.lease.ttl, withdrawWithin))
+		ctx, cancel := withTimeout(c.ctx, shorter(s.lease.ttl, withdrawWithin))
 		defer cancel()
 		if s.withdraw(ctx) == nil {
 			c.keepIdle(s, longestSpare)
@@ -260,7 +260,7 @@ func (c *Client) keepIdle(s *Session, longest time.Duration) {
 		return
 	}
 	c.idle[t] = append(c.idle[t], s)
-	s.idle = time.AfterFunc(shorter(t.ttl, longest), func() {
+	s.idle = afterFunc(shorter(t.ttl, longest), func() {
 		c.mutex.Lock()
 		defer c.mutex.Unlock()
 		for i, each := range c.idle[t] {
@@ -296,7 +296,7 @@ func (c *Client) discard(s *Session, mayHold bool) {
 	s.lease.end(ErrClosed)
 	go func() {
 		defer c.pending.Done()
-		ctx, cancel := context.WithTimeout(c.cell.ctx, s.lease.ttl) // by then the lease has expired
+		ctx, cancel := withTimeout(c.cell.ctx, s.lease.ttl) // by then the lease has expired
 		defer cancel()
 		if mayHold && s.lease.minHold > 0 {
 			// Release any grant that the caller never received, or it would stay for the minimum

@@ -108,7 +108,7 @@ func deleteUnused(c *cell, session string, ttl time.Duration) {
 	if session == "" || c.checkID(cellOfSession(session)) != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, closeWithin)
+	ctx, cancel := withTimeout(c.ctx, closeWithin)
 	defer cancel()
 	_, _ = c.askInTurn(ctx,
 		request{method: http.MethodDelete, path: sessionPath(session), ttl: ttl})

@@ -66,7 +66,7 @@ func (r *renewer) start(t *renewal) {
 		}
 	}
 	var ctx context.Context
-	ctx, t.hangUp = context.WithTimeout(r.cell.ctx, longestAttempt)
+	ctx, t.hangUp = withTimeout(r.cell.ctx, longestAttempt)
 	r.attempts[t], r.sentAt = true, t.sent
 	r.scanByLocked(t.currentUntil)
 	go func() {

@@ -33,7 +33,7 @@ type renewer struct {
 	attempts   map[*renewal]bool
 	routes     map[target]route
 	connected  target // the last address to respond, until it fails or is overdue
-	timer      *time.Timer
+	timer      funcTimer
 	scannedAt  time.Duration
 	scanAt     time.Duration // the next scan, or 0 if the timer is stopped
 	hasStalled bool          // the last scan found that the process had been paused
@@ -54,7 +54,7 @@ type entry struct {
 func newRenewer(c *cell, credentials *credentials) *renewer {
 	r := &renewer{cell: c, pool: pool{credentials: credentials, checkID: c.checkID, hint: &c.hint},
 		attempts: map[*renewal]bool{}, routes: map[target]route{}}
-	r.timer = time.AfterFunc(time.Hour, r.scan)
+	r.timer = afterFunc(time.Hour, r.scan)
 	r.timer.Stop()
 	return r
 }

@@ -23,7 +23,7 @@ type Session struct {
 	lease *lease
 	turn  chan struct{}
 	seq   atomic.Int64
-	idle  *time.Timer // closes the session if it stays idle in a Client's pool
+	idle  funcTimer // closes the session if it stays idle in a Client's pool
 }
 
 // Open opens a session. nodes lists the endpoints of some nodes, or of a load balancer.
@@ -99,7 +99,7 @@ func (s *Session) Close() error {
 	}
 	defer s.lease.cell.close()
 	s.lease.end(because(ErrLost, ErrClosed))
-	ctx, cancel := context.WithTimeout(s.lease.cell.ctx, shorter(closeWithin, s.lease.ttl))
+	ctx, cancel := withTimeout(s.lease.cell.ctx, shorter(closeWithin, s.lease.ttl))
 	defer cancel()
 	return s.delete(ctx)
 }

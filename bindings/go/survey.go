@@ -71,7 +71,7 @@ func (c *cell) checkID(id string) error {
 // and fails if that is another cell. It is best effort, because a proxy may not forward the route:
 // without a status, it returns an empty ID and no error.
 func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
+	ctx, cancel := withTimeout(ctx, surveyWithin)
 	defer cancel()
 	asked := statusRequest
 	asked.acceptsAnyCell = true
@@ -128,7 +128,7 @@ func (c *cell) runSurvey(s *survey, id string) {
 }
 
 func (c *cell) findOtherCell(id string) error {
-	lookups, cancel := context.WithTimeout(c.ctx, surveyWithin)
+	lookups, cancel := withTimeout(c.ctx, surveyWithin)
 	defer cancel()
 	for _, e := range c.endpoints {
 		select {
@@ -140,7 +140,7 @@ func (c *cell) findOtherCell(id string) error {
 	if len(targets) == 1 {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(c.ctx, surveyWithin)
+	ctx, stop := withTimeout(c.ctx, surveyWithin)
 	defer stop()
 	answers := make(chan *answer, len(targets))
 	for _, t := range targets {
@@ -159,9 +159,9 @@ func (c *cell) findOtherCell(id string) error {
 			return twoCells(id, got.Cell)
 		}
 		if agreeing++; 2*agreeing > len(targets) {
-			defer time.AfterFunc(surveyAfterAMajority, stop).Stop()
+			defer afterFunc(surveyAfterAMajority, stop).Stop()
 		} else if len(got.Nodes) >= len(targets) {
-			defer time.AfterFunc(surveyWithMembers, stop).Stop()
+			defer afterFunc(surveyWithMembers, stop).Stop()
 		}
 	}
 	return nil

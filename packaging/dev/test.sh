@@ -97,6 +97,7 @@ prepare() {
         HOLDFAST_LONG='' prepare_releases
         ! has_commit 51942ad || build_released --quick 51942ad >/dev/null
       fi ;;
+    traces/*) install_packages languages ;;
     soak/*)
       install_packages languages
       command -v npm >/dev/null || install_packages npm

@@ -17,6 +17,9 @@ EXEMPT = [ROOT / "tests/bench/peers", ROOT / "tests/bench/go_pairs.go",
           *(DRIVERS / name for name in ("driver.go", "offers_http2.go", "probe.go",
                                         "Driver.java", "Probe.java"))]
 
+# Its classes replace some of the package's, so they can't be compiled together with all of those.
+JAVA_PLAYER = "tests/traces/java"
+
 # With these, tsc checks the package against itself and its index.d.ts. Node's own types are not
 # part of every Node package, so its modules count as `any`.
 NODE_MODULES = """
@@ -74,6 +77,10 @@ def java_sources():
     return sorted(ROOT.glob("bindings/java/src/**/*.java")) + new_test_code(".java")
 
 
+def without_java_player(sources):
+    return [path for path in sources if not path.is_relative_to(ROOT / JAVA_PLAYER)]
+
+
 def node_package(folder):
     source = copy_package("node", folder)
     (source / "node.d.ts").write_text(NODE_MODULES)
@@ -118,8 +125,13 @@ def test_typescript(tmp_path):
 
 
 def test_java(tmp_path):
-    for linter in javac, checkstyle:
-        linter(java_sources(), tmp_path)
+    javac(without_java_player(java_sources()), tmp_path)
+    checkstyle(java_sources(), tmp_path)
+
+
+def test_javas_trace_player(tmp_path):
+    paths = [*ROOT.glob("bindings/java/src/**/*.java"), *(ROOT / JAVA_PLAYER).glob("*.java")]
+    javac({path.name: path for path in paths}.values(), tmp_path)
 
 
 def test_javas_module_descriptor(tmp_path):

@@ -1,0 +1,330 @@
+// The Go client's player, which players.py copies into the package and describes.
+
+package holdfast
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"sort"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+const clockOrigin = time.Hour // the client takes a time of 0 to mean never
+
+type command struct {
+	Do, Name, Kind, Path, Cell, Leader, Body, Error string
+	Endpoints, Names                                []string
+	Requests                                        []command
+	ID, Status, TTLMs, WaitMs, ToMs                 int
+}
+
+// player replaces the variables of outside.go. The client's own goroutines run against it.
+type player struct {
+	client  *Client
+	cancels map[string]context.CancelFunc
+
+	mutex   sync.Mutex
+	at      time.Duration
+	alarms  []*alarm // sorted by time
+	pending map[int]chan command
+	sent    int
+	idle    map[*http.Transport]command // the last response on each connection that should be idle
+	reports []fields
+}
+
+func TestPlay(t *testing.T) {
+	// A goroutine that waits to start a garbage collection would look blocked to settle.
+	debug.SetGCPercent(-1)
+	runtime.GOMAXPROCS(1)
+	p := &player{pending: map[int]chan command{}, cancels: map[string]context.CancelFunc{}}
+	now, newTimer, afterFunc, withTimeout = p.now, p.newTimer, p.afterFunc, p.withTimeout
+	roundTrip, random = p.roundTrip, func() uint64 { return 0 }
+	yield = func() { <-newTimer(0).C }
+	for input := json.NewDecoder(os.Stdin); input.More(); {
+		var c command
+		if err := input.Decode(&c); err != nil {
+			t.Fatal(err)
+		}
+		p.reports = []fields{}
+		p.obey(c)
+		p.advance(p.at)
+		if err := json.NewEncoder(os.Stdout).Encode(p.reports); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func milliseconds(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+
+func (p *player) obey(c command) {
+	switch c.Do {
+	case "connect":
+		p.connect(c.Endpoints)
+	case "confirm":
+		go p.client.cell.confirm(context.Background(), c.Cell)
+	case "start":
+		for _, r := range c.Requests {
+			go p.ask(p.newCall(r.Name), r)
+			settle() // fixes their order; no alarm rings yet, so they can still share a batch
+		}
+	case "lock":
+		for _, name := range c.Names {
+			go p.lock(p.newCall(name), name, milliseconds(c.TTLMs))
+			settle()
+		}
+	case "cancel":
+		p.cancels[c.Name]()
+	case "respond", "fail":
+		p.mutex.Lock()
+		defer p.mutex.Unlock()
+		p.pending[c.ID] <- c
+	case "advance":
+		p.advance(milliseconds(c.ToMs))
+	default:
+		panic("unknown command " + c.Do)
+	}
+}
+
+func (p *player) connect(endpoints []string) {
+	if p.client != nil { // let the previous trace's goroutines exit
+		for _, cancel := range p.cancels {
+			cancel()
+		}
+		p.client.cell.close()
+		settle()
+	}
+	p.at, p.alarms, p.idle, p.reports = 0, nil, map[*http.Transport]command{}, []fields{}
+	var err error
+	p.client, err = Connect(Config{Endpoints: endpoints, Logf: func(string, ...any) {}})
+	if err != nil {
+		panic(err)
+	}
+}
+
+func (p *player) newCall(name string) context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	p.cancels[name] = cancel
+	return ctx
+}
+
+func (p *player) ask(ctx context.Context, c command) {
+	r := request{method: http.MethodPost, path: c.Path, body: &change{},
+		ttl: milliseconds(c.TTLMs), wait: milliseconds(c.WaitMs)}
+	send := func() (*answer, error) { return p.client.cell.ask(ctx, ctx, r) }
+	switch c.Kind {
+	case "open":
+		r.unused, r.givesUp = func(*answer) {}, true
+		send = func() (*answer, error) { return p.client.cell.askInTurn(ctx, r) }
+	case "acquire", "release":
+		r.session = strings.Split(c.Path, "/")[3]
+	case "read":
+		r.method, r.body = http.MethodGet, nil
+	}
+	result := "ok"
+	if got, err := send(); err != nil {
+		result = "failed"
+	} else if got.Error != nil {
+		result = got.Error.Code
+	}
+	p.report("finish", fields{"name": c.Name, "result": result})
+}
+
+func (p *player) lock(ctx context.Context, name string, ttl time.Duration) {
+	g, err := p.client.Lock(ctx, name, WithTTL(ttl))
+	if err != nil {
+		p.report("finish", fields{"name": name, "result": "failed"})
+		return
+	}
+	p.report("finish", fields{"name": name, "result": "ok"})
+	<-g.Context().Done()
+	p.report("lose", fields{"name": name})
+}
+
+func (p *player) report(action string, details fields) {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	details["action"], details["atMs"] = action, p.at.Milliseconds()
+	p.reports = append(p.reports, details)
+}
+
+// -- the network ----------------------------------------------------------------------------------
+
+var networkErrors = map[string]error{
+	"reset": errors.New("connection reset"),
+	"tls":   errors.New("remote error: tls: bad certificate"),
+}
+
+func (p *player) roundTrip(conn *http.Transport, call *http.Request) (*http.Response, error) {
+	body, _ := io.ReadAll(call.Body) // can't fail: it is in memory
+	reply := make(chan command, 1)
+	p.mutex.Lock()
+	p.sent++
+	id := p.sent
+	p.pending[id] = reply
+	delete(p.idle, conn)
+	p.mutex.Unlock()
+	p.report("send", fields{"id": id, "host": call.URL.Hostname(), "method": call.Method,
+		"path": call.URL.Path, "body": string(body)})
+	select {
+	case <-call.Context().Done():
+		p.report("hang up", fields{"id": id})
+		return nil, call.Context().Err()
+	case c := <-reply:
+		if c.Do == "fail" {
+			return nil, networkErrors[c.Error]
+		}
+		p.mutex.Lock()
+		defer p.mutex.Unlock()
+		p.idle[conn] = c
+		return &http.Response{StatusCode: c.Status, Body: io.NopCloser(strings.NewReader(c.Body)),
+			Header: http.Header{"Holdfast-Cell": {c.Cell}, "Holdfast-Leader": {c.Leader}}}, nil
+	}
+}
+
+// reportClosedConnections finds the connections that should be idle, but are in neither pool. One
+// that didn't return to its pool after a 503 was closed singly. All goroutines must be blocked.
+func (p *player) reportClosedConnections() {
+	isPooled := map[*http.Transport]bool{}
+	for _, each := range []*pool{&p.client.cell.pool, &p.client.cell.renewer.pool} {
+		for _, conn := range each.idle {
+			isPooled[conn.Transport] = true
+		}
+	}
+	for conn, last := range p.idle {
+		if isPooled[conn] {
+			p.idle[conn] = command{}
+			continue
+		}
+		delete(p.idle, conn)
+		if last.Status == http.StatusServiceUnavailable {
+			p.report("hang up", fields{"id": last.ID})
+		} else {
+			p.report("close idle", fields{})
+		}
+	}
+}
+
+// -- the clock ------------------------------------------------------------------------------------
+
+type alarm struct {
+	player *player
+	at     time.Duration
+	ring   func()
+}
+
+func (a *alarm) Stop() bool {
+	p := a.player
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	for i, each := range p.alarms {
+		if each == a {
+			p.alarms = append(p.alarms[:i], p.alarms[i+1:]...)
+			return true
+		}
+	}
+	return false
+}
+
+func (a *alarm) Reset(d time.Duration) bool {
+	p, wasSet := a.player, a.Stop()
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	if a.at = p.at; d > 0 {
+		a.at += d
+	}
+	p.alarms = append(p.alarms, a)
+	sort.SliceStable(p.alarms, func(i, j int) bool { return p.alarms[i].at < p.alarms[j].at })
+	return wasSet
+}
+
+func (p *player) now() time.Duration {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	return clockOrigin + p.at
+}
+
+func (p *player) afterFunc(d time.Duration, ring func()) funcTimer {
+	a := &alarm{player: p, ring: ring}
+	a.Reset(d)
+	return a
+}
+
+// newTimer returns a timer that can't really be stopped. The client never reads a stopped one.
+func (p *player) newTimer(d time.Duration) *time.Timer {
+	timer, fired := time.NewTimer(24*time.Hour), make(chan time.Time, 1)
+	timer.C = fired
+	p.afterFunc(d, func() { fired <- time.Time{} })
+	return timer
+}
+
+// expiring is a context whose timeout passes in virtual time.
+type expiring struct {
+	context.Context
+	expired chan struct{}
+}
+
+func (e expiring) Err() error {
+	select {
+	case <-e.expired:
+		return context.DeadlineExceeded
+	default:
+		return e.Context.Err()
+	}
+}
+
+func (p *player) withTimeout(
+	parent context.Context, d time.Duration,
+) (context.Context, context.CancelFunc) {
+	inner, cancel := context.WithCancel(parent)
+	ctx := expiring{inner, make(chan struct{})}
+	p.afterFunc(d, func() {
+		if inner.Err() == nil {
+			close(ctx.expired)
+			cancel()
+		}
+	})
+	return ctx, cancel
+}
+
+// advance rings the alarms one at a time, so that no select has a random choice between them.
+func (p *player) advance(to time.Duration) {
+	for {
+		settle()
+		p.reportClosedConnections()
+		if len(p.alarms) == 0 || p.alarms[0].at > to {
+			p.at = to
+			return
+		}
+		next := p.alarms[0]
+		p.alarms, p.at = p.alarms[1:], next.at
+		go next.ring()
+	}
+}
+
+var (
+	stacks  = make([]byte, 8<<20)
+	blocked = regexp.MustCompile(`^goroutine \d+ \[(select|chan |semacquire|sync\.)`)
+)
+
+// settle returns once all other goroutines are blocked, however long the machine takes to run them.
+func settle() {
+	for isBusy := true; isBusy; {
+		runtime.Gosched()
+		isBusy = false
+		all := bytes.Split(stacks[:runtime.Stack(stacks, true)], []byte("\n\n"))
+		for _, other := range all[1:] {
+			isBusy = isBusy || !blocked.Match(other)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+"""Builds and runs the players. Each runs a real client with a fake clock, jitter and transport.
+
+A player reads one JSON command per line. It runs the client until nothing is left to do at that
+virtual time, and prints one line: a JSON list of reports, each with `action` and `atMs`.
+
+    `do`      fields                          the player
+    connect   endpoints                       replaces its client, and sets the clock to 0
+    confirm   cell                            starts the survey that binds the client to this cell
+    start     requests                        starts these requests together, below the public API
+    lock      names, ttlMs                    calls the public API for each name
+    cancel    name                            cancels that request or call
+    respond   id, status, cell, leader, body  delivers the response to an attempt
+    fail      id, error                       fails an attempt with `reset` or `tls`
+    advance   toMs                            runs the timers up to and including this time
+
+    `action`    fields
+    send        id, host, method, path, body
+    hang up     id
+    close idle
+    finish      name, result
+    lose        name
+"""
+
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+HERE = pathlib.Path(__file__).resolve().parent
+BINDINGS = HERE.parents[1] / "bindings"
+# A short-lived JVM spends more CPU time on its optimizing compiler than that saves.
+SHORT_JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+
+
+def build_go(directory):
+    for path in [*BINDINGS.glob("go/*.go"), BINDINGS / "go/go.mod", HERE / "player_test.go"]:
+        shutil.copy(path, directory)
+    subprocess.run(["go", "test", "-c", "-vet=off", "-o", "player"], cwd=directory,
+                   env={**os.environ, "GOPROXY": "off", "CGO_ENABLED": "0"}, check=True)
+    return [directory / "player", "-test.run=TestPlay"]
+
+
+def build_node(_directory):
+    return ["node", HERE / "player.js", BINDINGS / "node/src"]
+
+
+def java_sources():
+    """The player's classes replace those of the package that have the same names."""
+    paths = [*BINDINGS.glob("java/src/**/*.java"), *HERE.glob("java/*.java")]
+    return sorted({path.name: path for path in paths}.values())
+
+
+def build_java(directory):
+    subprocess.run(["javac", *(f"-J{option}" for option in SHORT_JVM), "-d", directory,
+                    *java_sources()], check=True)
+    return ["java", *SHORT_JVM, "-cp", directory, "holdfast.Player"]
+
+
+# Each builds in an empty directory, and returns the player's command line.
+BUILDERS = {"go": build_go, "node": build_node, "java": build_java}
+
+
+class Player:
+    """A player's process, as a context manager."""
+
+    def __init__(self, command):
+        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                         text=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        with self._process:
+            self._process.kill()
+
+    def obey(self, do, **fields):
+        """Returns the reports."""
+        print(json.dumps({"do": do, **fields}), file=self._process.stdin, flush=True)
+        line = self._process.stdout.readline()
+        if not line.startswith("["):
+            raise RuntimeError(f"the player crashed at {do} {fields}: {line}")
+        return json.loads(line)
