@@ -68,8 +68,8 @@ class LeaderHint {
   onResponse(source, response) {
     const { cell, leader: address } = response;
     if (!this._isEnabled || !address || !this.cell || (cell && cell !== this.cell)) return;
+    this.drop(source); // only followers send this header
     if (this._leader && this._leader.address === address) return;
-    this.drop(source);
     if (this._mayCheck(address)) this._inBackground(() => this._check(address));
   }
 
@@ -92,7 +92,7 @@ class LeaderHint {
     const targets = this._router.endpoints.flatMap((endpoint) => endpoint.targetsAt(address));
     const target = targets[failures % targets.length];
     this._isChecking = true;
-    const isVerified = target && await this._verify(target, address).catch(() => false);
+    const isVerified = target && await this._verify(target).catch(() => false);
     this._isChecking = false;
     this._failed = { address, count: isVerified ? 0 : failures + 1 };
     if (isVerified) {
@@ -106,17 +106,15 @@ class LeaderHint {
   /**
    * Checks the leader's status over the main pool, which leaves a connection open for changes.
    * @param {Target} target
-   * @param {string} address
    */
-  async _verify(target, address) {
+  async _verify(target) {
     const attempt = this._router.connections.send(target, STATUS);
     attempt.unref();
     const timer = setTimeout(attempt.hangUp, WITHIN_MS);
     timer.unref();
     const response = await attempt.response.finally(() => clearTimeout(timer));
     const status = statusIn(response);
-    const namesAnother = response.leader && response.leader !== address;
-    return !!status && status.cell === this.cell && !namesAnother;
+    return !!status && status.cell === this.cell && !response.leader;
   }
 }
 

@@ -22,7 +22,7 @@ final class LeaderHint {
   private Target leader; // null if there is no hint
   private long checkTookMs;
   private Target checking; // the target that is being checked, or null
-  private boolean namesAnother; // the checked target has named another leader during the check
+  private boolean isFollower; // the checked target has named a leader during the check
   private long pausedAtMs = Long.MIN_VALUE;
   private String unreachable; // the address that failed the latest check, or null
   private int failures; // consecutive failed checks of that address
@@ -53,10 +53,8 @@ final class LeaderHint {
     }
     String address = response.leader();
     List<Target> named = router.targets().stream().filter(each -> each.isAt(address)).toList();
-    if (!named.contains(from)) {
-      dropIfAt(from);
-      namesAnother |= from.equals(checking);
-    }
+    dropIfAt(from); // only followers send this header
+    isFollower |= from.equals(checking);
     if (!named.isEmpty() && (leader == null || !named.contains(leader)) && mayCheck(address)) {
       int turn = address.equals(unreachable) ? failures : 0; // rotate through the name's addresses
       check(named.get(turn % named.size()), address, id);
@@ -80,11 +78,11 @@ final class LeaderHint {
   /** Verifies a hint in the background, so that a leader behind a firewall delays no call. */
   private void check(Target target, String address, String id) {
     checking = target;
-    namesAnother = false;
+    isFollower = false;
     Attempt attempt = Survey.askForStatus(router, target);
     attempt.answer.whenComplete((status, error) -> {
       checking = null;
-      if (status != null && status.text("cell").equals(id) && !namesAnother) {
+      if (status != null && status.text("cell").equals(id) && !isFollower) {
         leader = target;
         checkTookMs = Clock.nowMs() - attempt.sentMs;
         unreachable = null;
