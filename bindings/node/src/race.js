@@ -240,7 +240,7 @@ class Race {
     if (this._isOver) return;
     const codes = [...ANONYMOUS_REFUSALS, ...(unused ? ["permissionDenied"] : [])];
     if (hasCode(answer.error, ...codes) && (attempt.isHinted || this._takeRejectionRetry())) {
-      this._router.connections.closeIdle();
+      if (!attempt.isHinted) this._router.connections.closeIdle();
       throw answer.error;
     }
     this._underWay.delete(attempt);
