@@ -190,11 +190,11 @@ final class Router {
     }
     outage.noteError(attempt.target, error);
     hint.dropIfAt(attempt.target);
-    if (attempt.isHinted && !Transport.lacksDescriptors(error)) {
-      return;
-    }
     if (error instanceof Answer.Foreign || mayBeOtherCell(attempt, error)) {
       pool.closeIdle(); // a load balancer may route a new connection to another node
+    }
+    if (attempt.isHinted && !Transport.lacksDescriptors(error)) {
+      return;
     }
     if (mayBeOtherCell(attempt, error)) {
       hasMetOtherCell = true;
