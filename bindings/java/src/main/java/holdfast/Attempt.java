@@ -17,7 +17,7 @@ final class Attempt {
   /** Ends when the attempt finishes or is cancelled. */
   final Scope scope = new Scope();
 
-  /** True once the attempt is overdue or has failed. */
+  /** True once the attempt is overdue, has failed, or has outlived its request. */
   boolean hasMissed;
 
   /** True if the attempt goes to the leader hint instead of the preferred address. */

@@ -146,9 +146,11 @@ final class Race {
   }
 
   private void leave(Attempt attempt) {
+    boolean isCancelledElectionRead = request.needsOrigin && !result.isDone();
     if (request.opensSession()) {
       router.keepDetached(attempt); // so that its lease can be kept or closed
-    } else if (result.isDone() && !attempt.request.isLongWait()) {
+    } else if (!attempt.request.isLongWait() && !isCancelledElectionRead) {
+      attempt.hasMissed = true; // so that the Batcher no longer counts it as in flight
       router.keepDetached(attempt); // so that its connection returns to the pool
       attempt.scope.endAfter(LINGER_MS, () -> Attempt.HUNG_UP);
     } else {
