@@ -44,6 +44,8 @@ class LeaderHint {
     /** The consecutive failed checks of one address. */
     this._failed = { address: "", count: 0 };
     this._pausedAt = -Infinity;
+    /** An address that matched no endpoint. Matching it again for each response would be slow. */
+    this._unlisted = { address: "", until: -Infinity };
   }
 
   /** Returns the leader's target, or undefined if there is no hint. */
@@ -76,6 +78,7 @@ class LeaderHint {
   /** @param {string} address */
   _mayCheck(address) {
     if (this._isChecking || this._router.isShortOfDescriptors()) return false;
+    if (address === this._unlisted.address && now() < this._unlisted.until) return false;
     const doublings = Math.max(this._failuresOf(address) - 1, 0);
     return now() >= this._pausedAt + Math.min(FIRST_PAUSE_MS * 2 ** doublings, LONGEST_PAUSE_MS);
   }
@@ -90,9 +93,13 @@ class LeaderHint {
     const [began, failures] = [now(), this._failuresOf(address)];
     // Connect only to configured endpoints. After a failure, try the name's next address.
     const targets = this._router.endpoints.flatMap((endpoint) => endpoint.targetsAt(address));
+    if (targets.length === 0) {
+      this._unlisted = { address, until: began + FIRST_PAUSE_MS };
+      return;
+    }
     const target = targets[failures % targets.length];
     this._isChecking = true;
-    const isVerified = target && await this._verify(target).catch(() => false);
+    const isVerified = await this._verify(target).catch(() => false);
     this._isChecking = false;
     this._failed = { address, count: isVerified ? 0 : failures + 1 };
     if (isVerified) {
