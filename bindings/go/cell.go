@@ -67,6 +67,8 @@ type request struct {
 
 func (r request) opensSession() bool { return r.unused != nil }
 
+func (r request) followsHint() bool { return r.session != "" || r.opensSession() }
+
 // isPoll reports whether this is an observer's or a queued acquire's poll for a change.
 func (r request) isPoll() bool { return r.wait > 0 && r.session == "" }
 

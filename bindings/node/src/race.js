@@ -44,6 +44,9 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
 /** @param {Request} request */
 const waitMsOf = ({ body, waitMs }) => waitMs || (body && body.waitMs) || 0;
 
+/** @param {Request} request */
+const followsHint = ({ change, unused: opensSession }) => !!(change || opensSession);
+
 class Race {
   /**
    * @param {import("./router.js").Router} router
@@ -76,6 +79,9 @@ class Race {
   run(signal) {
     onAbort(signal, () => {
       if (this._isOver) return;
+      if (followsHint(this._request) && this._latest && this._underWay.has(this._latest)) {
+        this._router.hint.drop(this._latest.target); // even if it is also the preferred address
+      }
       // The caller gave up before the attempt timed out. If the node seems unresponsive, count the
       // attempt as overdue, or every call with a short deadline would start at that node and fail.
       const { sent = Infinity, isHinted = false } = this._latest || {};
@@ -143,8 +149,7 @@ class Race {
     const [router, previous] = [this._router, this._previous()];
     // A retry doesn't long-poll, so that its response arrives soon and refills the retry budget.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
-    const { change, unused: opensSession } = this._request;
-    const attempt = (change || opensSession) && !this._latest ? router.sendFirst(this._message())
+    const attempt = followsHint(this._request) && !this._latest ? router.sendFirst(this._message())
       : router.connections.send(router.choose(previous && previous.target), this._message());
     attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
     this.follow(attempt, attempt.response);
