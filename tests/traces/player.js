@@ -3,6 +3,7 @@
 
 const { EventEmitter } = require("node:events");
 const http = require("node:http");
+const https = require("node:https");
 const { performance } = require("node:perf_hooks");
 const { createInterface } = require("node:readline");
 const timers = require("node:timers");
@@ -96,7 +97,7 @@ class FakeRequest extends EventEmitter {
   }
 }
 
-http.request = (options) => new FakeRequest(options);
+http.request = https.request = (options) => new FakeRequest(options);
 
 // -- the client -----------------------------------------------------------------------------------
 

@@ -112,10 +112,11 @@ class Replay:
             getattr(self, f"on_{verb}")(*(word for word in words if "=" not in word), **options)
         return self._take_actions()
 
-    def on_endpoints(self, *words):
+    def on_endpoints(self, *words, tls=None):
         nodes = [word for word in words if word not in ("pinned", "unconfirmed")]
         pin = [f"cell:{OWN_CELL}"] if "pinned" in words else []
-        self._tell("connect", endpoints=[*map(address_of, nodes), *pin])
+        endpoints = [("https://" if node == tls else "") + address_of(node) for node in nodes]
+        self._tell("connect", endpoints=endpoints + pin)
         if "unconfirmed" not in words:
             # A survey without responses confirms the cell, and leaves no connection behind.
             for report in self._player.obey("confirm", cell=OWN_CELL):
