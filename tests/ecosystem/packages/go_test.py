@@ -24,6 +24,13 @@ def test_the_cases_that_are_written_in_go_pass(commands, cell):
                       NODE=cell.nodes[1].address, UNRELATED_NODE=unrelated.endpoints)
 
 
+def test_the_example_functions_print_their_documented_output(cell, tmp_path):
+    said = installed.run("go", "test", "-v", "-vet=off", "-count=1", "-run=^Example",
+                         cwd=installed.copy_package("go", tmp_path),
+                         HOLDFAST_ENDPOINTS=cell.endpoints)
+    assert "--- PASS: Example" in said, said
+
+
 def test_the_election_examples_of_the_readme_compile(commands):
     folder = commands("go")[0][0].parent
     _, campaign, observe = pages.blocks_of("bindings/go/README.md", "go")
