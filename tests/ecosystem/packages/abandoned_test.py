@@ -1,9 +1,8 @@
 """What becomes of a session whose caller gives up while it is being opened, or during its acquire.
 
-A client keeps such a session only briefly, so a test of its reuse waits for one undisturbed round.
+A client keeps such a session only briefly, so tests/traces/sessions has most tests of its reuse.
 """
 
-import itertools
 import json
 import threading
 import time
@@ -17,7 +16,7 @@ from http_api import Api
 from locks_test import holders, leases_of
 
 stray = cell_fixture(nodes=1, scope="module")
-TTLS_MS = itertools.count(600_000)  # rounds with different TTLs share no session
+AT_THE_QUOTA = 429, b'{"error":{"code":"resourceExhausted","message":"quota"}}'
 STATUS = "status?stale=true"
 
 
@@ -44,9 +43,9 @@ class Stall:
         self.responses.append(response)
         return response
 
-    def cancel(self, call, attempts=1):
+    def cancel(self, call):
         """Returns whether the call was still waiting."""
-        wait_for(lambda: len(self.arrivals) >= attempts, f"{self._step} arrives", 60)
+        wait_for(lambda: self.arrivals, f"{self._step} arrives", 60)
         call.cancel()
         return call.reply().kind == "cancelled"
 
@@ -68,28 +67,30 @@ def hold_without_opening(client, gateway, name, ttl, rule=lambda step, forward: 
     return None
 
 
+def hold_at_the_quota(client, gateway, name):
+    """No session can be opened, so the call waits for the withdrawn one, and reuses it."""
+    gateway.rule = lambda step, forward: AT_THE_QUOTA if step == "open" else forward()
+    return client.hold(name, ttl=600_000)
+
+
 def test_the_session_of_an_acquire_that_timed_out_is_reused(start, gateway, api, name):
     client = start(gateway.address)
     api.open().hold(name)
-
-    def is_reused():
-        gateway.rule, ttl = lambda step, forward: forward(), next(TTLS_MS)
-        client.hold(name + "2", ttl=ttl).release().ok()
-        assert client.lock(name, ttl=ttl, timeout=300).reply().kind != "ok"
-        return hold_without_opening(client, gateway, name + "2", ttl)
-    wait_for(is_reused, "the session is reused", 20)
+    client.hold(name + "2", ttl=600_000).release().ok()
+    assert client.lock(name, ttl=600_000, timeout=300).reply().kind != "ok"
+    assert hold_at_the_quota(client, gateway, name + "2").held()
     api.wait_waiters(name, 0)
 
 
 def test_a_retry_at_the_lease_quota_waits_for_the_withdrawal(start, gateway, api, name):
-    client, ttl, may_withdraw = start(gateway.address), next(TTLS_MS), threading.Event()
+    client, ttl, may_withdraw = start(gateway.address), 600_000, threading.Event()
     api.open().hold(name)
     call = client.lock(name, ttl=ttl)
     api.wait_waiters(name)
 
     def at_the_quota(step, forward):
         if step == "open":
-            return 429, b'{"error":{"code":"resourceExhausted","message":"quota"}}'
+            return AT_THE_QUOTA
         if step == "cancel":
             may_withdraw.wait(120)
         return forward()
@@ -107,17 +108,12 @@ def test_a_retry_at_the_lease_quota_waits_for_the_withdrawal(start, gateway, api
 @pytest.mark.parametrize("is_granted", [False, True])
 def test_a_reused_session_gets_no_lock_from_its_cancelled_acquire(
         start, gateway, api, name, is_granted):
-    client = start(gateway.address)
-
-    def is_reused():
-        stall, ttl = Stall(gateway, "acquire", is_granted), next(TTLS_MS)
-        assert stall.cancel(client.lock(name, also=name + "2", ttl=ttl))
-        wait_for(lambda: not holders(api, name), "an unseen grant is released", 60)
-        cancelled = [each for each in gateway.changes if each.verb == "acquire"][-1]
-        grant = hold_without_opening(client, gateway, name + "3", ttl)
-        stall.resume()
-        return grant and (grant, cancelled)
-    grant, cancelled = wait_for(is_reused, "the session is reused", 20)
+    client, stall = start(gateway.address), Stall(gateway, "acquire", is_granted)
+    assert stall.cancel(client.lock(name, also=name + "2", ttl=600_000))
+    cancelled = gateway.changes[0]
+    wait_for(lambda: "cancel" in gateway.steps, "the client withdraws", 60)
+    grant = hold_at_the_quota(client, gateway, name + "3")
+    stall.resume()
     path = f"/v1/sessions/{cancelled.session}"
     assert api.send("POST", path + "/acquire", cancelled.body).status == 409
     holds = api.send("POST", path + "/renew", {}).ok()["holds"]
@@ -148,19 +144,6 @@ def test_a_session_is_deleted_if_its_withdrawal_gets_no_response(start, gateway,
     if closes:
         client.call("close").ok()
     wait_for(lambda: not leases_of(api, client), "the session is deleted", 60)
-
-
-def test_an_abandoned_opening_is_used_and_its_duplicate_is_not(start, gateway, api, name):
-    client = start(gateway.address)
-
-    def is_used():
-        stall, ttl = Stall(gateway, "open"), next(TTLS_MS)
-        assert stall.cancel(client.lock(name, ttl=ttl), attempts=2)
-        stall.resume()
-        return hold_without_opening(client, gateway, name, ttl) and ttl
-    ttl = wait_for(is_used, "the session is used", 20)
-    assert not hold_without_opening(client, gateway, name + "2", ttl)
-    wait_for(lambda: len(leases_of(api, client)) == 1, "the duplicate is deleted", 60)
 
 
 def test_an_abandoned_opening_is_not_used_if_the_endpoints_show_two_cells(

@@ -342,24 +342,6 @@ def test_nodes_without_the_batch_route_get_single_changes(start, name, stack):
     assert len(api.get("locks", prefix=name).ok()["items"]) == 1  # the one that Busy holds
 
 
-def test_a_deadline_counts_from_when_the_batch_was_sent(busy):
-    ttl_s = 4
-    busy.gateway.batch_rule = busy.gateway.hang  # no renewal extends a deadline
-
-    def grants_from_a_late_batch():
-        """On a busy machine a session may expire first, and its caller then begins again."""
-        trap = busy.catch(ttl=1000 * ttl_s)
-        answer = trap.forward()
-        time.sleep(1)
-        trap.respond(answer)
-        tokens = {token_in(each) for each in results_in(answer) if each["status"] == 200}
-        grants = [call for call in trap.calls if call.token in tokens]
-        return grants and (grants, trap.changes[0].arrived)
-    grants, arrived = wait_for(grants_from_a_late_batch, "a late batch grants a lock", 60)
-    time.sleep(max(0, arrived + 0.87 * ttl_s - time.monotonic()))
-    assert not any(grant.held() for grant in grants)
-
-
 @pytest.mark.parametrize("min_hold", [0, 600_000])
 def test_a_cancelled_caller_leaves_nothing_and_affects_nobody(busy, api, min_hold):
     for is_executed in True, False:

@@ -1,11 +1,7 @@
 """One client of each package, behind a gateway that delays, refuses and loses what it passes."""
 
-import collections
-import contextlib
 import itertools
 import os
-import pathlib
-import queue
 import signal
 import struct
 import threading
@@ -126,37 +122,6 @@ def test_cancelling_at_every_step_returns_at_once_and_leaves_nothing(
         wait_for(lambda: not holders(api, name), (stuck, is_forwarded), 60)
     wait_for(lambda: not leases_of(api, client) and not holders(api, name),
              lambda: leases_of(api, client), 20)  # an ordinary idle session would stay for 30 s
-
-
-def seconds_with_work_to_do(*pids):
-    """How long the threads of these processes have run or waited for a CPU, by thread."""
-    seconds = {}
-    for pid in pids:
-        for thread in pathlib.Path(f"/proc/{pid}/task").iterdir():
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has exited
-                running_ns, waiting_ns, _ = (thread / "schedstat").read_text().split()
-                seconds[thread] = (int(running_ns) + int(waiting_ns)) / 1e9
-    return collections.Counter(seconds)
-
-
-def test_a_short_ttl_retries_early_behind_a_load_balancer(start, gateway, name):
-    """The load balancer may have chosen a frozen node. A retry is due after 0.1 s, not 0.5 s. Only
-    the time in which client and gateway both slept counts, so a busy machine doesn't add to it."""
-    client, arrivals = start(gateway.address), queue.SimpleQueue()
-    client.hold(name, ttl=600_000).release().ok()
-
-    def rule(step, forward):
-        if step != "open":
-            return forward()
-        arrivals.put(time.monotonic())
-        return gateway.hang()
-    gateway.rule = rule
-    before = seconds_with_work_to_do(client.process.pid, os.getpid())
-    began = time.monotonic()
-    client.lock(name, ttl=2000)
-    _, retried_at = arrivals.get(timeout=60), arrivals.get(timeout=60)  # polling would be work
-    busy_s = (seconds_with_work_to_do(client.process.pid, os.getpid()) - before).total()
-    assert retried_at - began - busy_s < 0.35
 
 
 def test_lost_answers_take_effect_once(start, gateway, api, name):

@@ -1,8 +1,8 @@
 """A client sends first attempts to the leader that a follower names, if it is one of its endpoints.
 
-On a busy machine any attempt may be overdue, which rightly changes the route. A test of a route
-therefore waits for one undisturbed round, if a client with the wrong behaviour never has one.
-Otherwise it uses SteadyRoutes, and a single round decides.
+On a busy machine any attempt may be overdue, which rightly changes the route. Rules that depend on
+timing are therefore tested in tests/traces. Here, a test that delays could disturb uses
+SteadyRoutes.
 """
 
 import functools
@@ -11,12 +11,10 @@ import time
 
 import pytest
 
-from batch_test import Busy
 from cell import wait_for
 from cell_fixtures import cell_fixture
 from gateway import UNAVAILABLE, VERBS, Gateway, in_front_of
 from http_api import Api
-from locks_test import holders, leases_of
 
 stray = cell_fixture(nodes=1, scope="module")
 fragile_cell = cell_fixture(nodes=3, args=["--election", "1s"])
@@ -131,39 +129,6 @@ def fixture_steady(cell, stack, start, name):
     return SteadyRoutes(cell, stack, start, name)
 
 
-@pytest.mark.parametrize("place", [0, 1, 2])
-def test_changes_go_to_the_leader_and_renewals_stay_with_the_first_endpoint(routes, name, place):
-    order = [routes.follower, routes.other]
-    order.insert(place, routes.leader)
-    routes.start(*order)
-    routes.await_hint()
-    routes.client.hold(name + "/renewed", ttl=4000)
-
-    def renews_at_the_first():
-        """Twice, because the first renewal may be the retry of one that went elsewhere."""
-        began = len(routes.log)
-        for _ in range(2):
-            if routes.pair() != [routes.leader] * 2:
-                return False
-            wait_for(functools.partial(routes.arrivals, "renew", len(routes.log)), "a renewal")
-        return set(routes.arrivals("renew", began)) == {order[0]}
-    wait_for(renews_at_the_first, routes.__repr__, 60)
-
-
-def test_a_session_is_opened_at_the_leader_after_the_idle_one_is_closed(steady, api, name):
-    client = steady.client
-    client.hold(name, ttl=3000).release().reply()
-    steady.await_hint()
-    wait_for(lambda: all(each["ttlMs"] != 3000 for each in leases_of(api, client)),
-             "the idle session is closed", 60)
-    since, began = len(steady.log), time.monotonic()
-    client.hold(name, ttl=3000).release().reply()
-    assert steady.leader in steady.arrivals("open", since), steady
-    overdue_at = began + 0.49  # for this TTL
-    assert all(gateway is steady.leader for kind, gateway, at in steady.log[since:]
-               if kind in ("open", "change") and at < overdue_at), steady
-
-
 @pytest.mark.parametrize("fault", ["forbidden", "foreign", "overdue"])
 def test_a_bad_opening_at_the_leader_drops_the_hint_and_fails_no_call(steady, stray, name, fault):
     leader = steady.leader
@@ -175,22 +140,6 @@ def test_a_bad_opening_at_the_leader_drops_the_hint_and_fails_no_call(steady, st
     steady.client.hold(name, ttl=TTL_MS + 1).release().ok()
     assert leader in steady.arrivals("open", since), steady
     assert leader not in steady.arrivals("change", since), steady
-
-
-def test_a_short_ttl_leaves_a_distant_leader_time_to_commit(routes, name):
-    """Retries are overdue after 50 ms."""
-    client, ttls = routes.start(), itertools.count(1000)
-    routes.faults[routes.leader, "open"] = routes.leader.hang
-
-    def seconds_until_retry():
-        routes.await_hint()
-        since, began = len(routes.log), time.monotonic()
-        call = client.lock(name + "/2", ttl=next(ttls))
-        wait_for(lambda: routes.follower in routes.arrivals("open", since), "a retry", 60)
-        call.cancel()
-        openings = [(at, when) for kind, at, when in routes.log[since:] if kind == "open"]
-        return openings[0][0] is routes.leader and openings[1][1] - began
-    assert wait_for(seconds_until_retry, "an opening is hinted", 60) > 0.24
 
 
 def test_an_overdue_renewal_at_the_leader_keeps_the_hint(steady, name):
@@ -210,18 +159,16 @@ def test_an_overdue_renewal_at_the_leader_keeps_the_hint(steady, name):
     assert leader in steady.pair(), steady
 
 
-def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, routes, name):
+@pytest.mark.parametrize("form", ["{}", "http://{}/"], ids=["address", "url"])
+def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, steady, form):
     """Here the header is the node's own, and the client reaches the leader directly."""
-    follower, leader = routes.follower, routes.leader.node
-    routes.name_as_leader(None)
-    follower.leaders[leader] = leader
-    for endpoint in leader, f"http://{leader}/":
-        def bypasses_the_follower(endpoint=endpoint):
-            """A new client, because one whose attempt was overdue may prefer the leader."""
-            routes.client = start(f"{follower.address},{endpoint}")
-            wait_for(lambda: not routes.pair(), "no change goes through the follower")
-            return routes.read() == [follower]
-        wait_for(bypasses_the_follower, "reads still go through the follower", 30)
+    leader = steady.leader.node
+    for follower in steady.followers:
+        follower.leaders = {leader: leader}
+    steady.client = start(",".join([*(each.address for each in steady.followers),
+                                    form.format(leader)]))
+    wait_for(lambda: not steady.pair(), "the check finishes, and changes bypass the followers", 60)
+    assert steady.read(), "the leader has become the preferred address, not the hint"
 
 
 def test_an_address_that_is_not_among_the_endpoints_is_never_dialled(routes, stack):
@@ -302,58 +249,6 @@ def test_a_check_without_a_response_delays_no_change_and_is_the_only_one(routes)
     assert not first_attempts_at(routes.leader, routes, began)
 
 
-def hinted_attempt(routes, fault, start_call):
-    """Returns the call, the attempt that met the fault at the leader, and the time before both.
-    Checks get no response from then on, so that a dropped hint can't come back."""
-    def meets_the_fault():
-        routes.faults.clear()
-        routes.await_hint()
-        routes.faults = {(routes.leader, "change"): fault,
-                         (routes.leader, "check"): routes.leader.hang}
-        began, call = time.monotonic(), start_call()
-        wait_for(lambda: call.is_over or first_attempts_at(routes.leader, routes, began),
-                 "the acquire is sent", 60, 0.002)
-        if attempts := first_attempts_at(routes.leader, routes, began):
-            return call, attempts[0], began
-        call.ok()
-        call.release().ok()
-        return None
-    return wait_for(meets_the_fault, "an attempt is hinted", 60)
-
-
-@pytest.mark.parametrize("fault", ["lost", "unavailable", "foreign", "overdue", "abandoned"])
-def test_one_bad_attempt_drops_the_hint(routes, stray, api, name, fault):
-    client = routes.start()
-    rule = {"lost": lambda forward: forward() and None, "unavailable": lambda _: UNAVAILABLE,
-            "foreign": lambda forward: forward(stray.endpoints)}.get(fault, routes.leader.hang)
-    call, attempt, began = hinted_attempt(
-        routes, rule, lambda: client.lock(name + "/2", ttl=TTL_MS, capacity=2))
-    if fault == "abandoned":
-        call.cancel()
-        assert call.reply().kind in ("cancelled", "ok")  # the retry may have been faster
-    else:
-        assert [call.token] == [each["token"] for each in holders(api, name + "/2")]
-        assert attempt in routes.follower.changes  # equal but for waitMs
-    for _ in range(3):
-        routes.pair()
-    assert first_attempts_at(routes.leader, routes, began) == [attempt]
-
-
-def test_a_hinted_attempt_is_overdue_sooner_than_others_and_the_hint_returns(routes, name):
-    """Others are overdue after 1.1 s, which is longer than a follower needs for a failover."""
-    client = routes.start()
-
-    def is_retried_soon():
-        call, attempt, began = hinted_attempt(routes, routes.leader.hang,
-                                              lambda: client.lock(name, ttl=TTL_MS))
-        call.ok()
-        call.release().ok()
-        return any(each == attempt and each.arrived < began + 1 for each in routes.follower.changes)
-    wait_for(is_retried_soon, "a retry arrives within a second", 30)
-    routes.faults.clear()
-    routes.await_hint()
-
-
 def test_a_waiter_that_the_leader_queued_starts_no_long_poll_at_a_frozen_follower(
         routes, name: str) -> None:
     """It would learn of its grant only when that poll is overdue, after 6 s."""
@@ -367,34 +262,6 @@ def test_a_waiter_that_the_leader_queued_starts_no_long_poll_at_a_frozen_followe
     assert frozen.changes[since].wait_ms <= 100
     holder.release().ok()
     assert waiter.token
-
-
-def test_batches_go_to_the_leader_and_a_lost_one_drops_the_hint(routes, api, name):
-    busy = Busy(routes.start(), routes.leader, api, name + "/busy")
-    lost = []
-
-    def lose_batches(changes, forward):
-        if not changes[0].is_batched:
-            return forward()
-        routes.faults[routes.leader, "check"] = routes.leader.hang
-        lost.extend(changes)
-        return forward() and None
-
-    def loses_a_batch():
-        routes.leader.change_rule = None
-        busy.open_sessions()
-        routes.await_hint()
-        routes.leader.change_rule = lose_batches
-        busy.pairs()
-        return lost
-    wait_for(loses_a_batch, "a batch arrives at the leader", 60)
-    routes.leader.change_rule = None
-    alone = [each for at in routes.gateways.values() for each in at.changes if not each.is_batched]
-    assert all(each in alone for each in lost)
-    routes.read()  # an overdue retry may have changed the preferred endpoint
-    began = time.monotonic()
-    routes.pair()
-    assert not first_attempts_at(routes.leader, routes, began)
 
 
 def test_the_hint_follows_a_new_leader(routes, cell):
