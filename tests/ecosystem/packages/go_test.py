@@ -33,6 +33,9 @@ def test_the_example_functions_print_their_documented_output(cell, tmp_path):
 
 def test_the_election_examples_of_the_readme_compile(commands):
     folder = commands("go")[0][0].parent
-    _, campaign, observe = pages.blocks_of("bindings/go/README.md", "go")
+    _, lead, observe = pages.blocks_of("bindings/go/README.md", "go")
+    campaign = ("func scheduleNextJob(context.Context, uint64) {}\n"
+                "func lead(ctx context.Context, c *holdfast.Client) error {\n"
+                + lead + "return err\n}\n")
     (folder / "readme.go").write_text(IMPORTS + campaign + observe, encoding="utf-8")
     installed.run("go", "build", "readme.go", cwd=folder)
