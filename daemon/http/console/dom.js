@@ -1,14 +1,20 @@
 // Builds and updates the DOM. User-supplied text only ever becomes a text node or attribute value.
 
+import { visible } from "./words.js";
+
 const SVG_TAGS = new Set(["svg", "g", "rect", "path", "text", "title"]);
 
-/** Creates an element. Children may be nodes, strings, arrays of them, or false for nothing. */
+/**
+ * Creates an element. Children may be nodes, strings, arrays of them, or false for nothing.
+ * Invisible characters in strings are escaped.
+ */
 export function element(tag, attributes, ...children) {
   const made = SVG_TAGS.has(tag) || tag === "svg:a"
     ? document.createElementNS("http://www.w3.org/2000/svg", tag.replace("svg:", ""))
     : document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
-  made.append(...children.flat(Infinity).filter((child) => child !== false && child !== ""));
+  made.append(...children.flat(Infinity).filter((child) => child !== false && child !== "")
+    .map((child) => (typeof child === "string" ? visible(child) : child)));
   return made;
 }
 

@@ -10,6 +10,7 @@ import { HolderTtls } from "./ttls.js";
 import { duration, electionValue, isElection, lockctl, who } from "./words.js";
 
 const ROWS = 100;
+const VALUE_LETTERS = 500;
 const SECTION_PADDING = 38; // left and right together, in pixels
 
 function shownOf(list, count) {
@@ -25,7 +26,7 @@ function holders(lock, ttls) {
   const mode = (holder) => (
     holder.permitNumbers ? `permit ${holder.permitNumbers.join(", ")}` : claimed(lock, holder));
   const ttl = (holder) => (ttls.of(holder) === null ? "-" : duration(ttls.of(holder)));
-  const value = isElection(lock) ? electionValue(lock) : "";
+  const value = isElection(lock) ? electionValue(lock, VALUE_LETTERS) : "";
   const rows = lock.holders.slice(0, ROWS).map((holder) => [
     holder.kept ? "kept for its minimum hold" : text(who(holder)), text(holder.owner.program),
     text(holder.owner.reason), duration(holder.ageMs), ttl(holder), mode(holder), holder.token]);

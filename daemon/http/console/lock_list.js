@@ -2,7 +2,7 @@
 
 import { choices, searchText } from "./choices.js";
 import { element, lockLink, none, quiet, table, text } from "./dom.js";
-import { duration, electionValue, isElection, who } from "./words.js";
+import { duration, electionValue, isElection, visible, who } from "./words.js";
 
 const ROWS_PER_CLICK = 1000;
 const VALUE_LETTERS = 80;
@@ -31,8 +31,8 @@ const oldest = (waiters) => waiters.reduce((a, b) => (b.ageMs > a.ageMs ? b : a)
 
 /** Returns a row for each lock that matches the filter, with the holder that matches, if any. */
 function matchingRows(locks) {
-  const wanted = searchText().toLowerCase();
-  const matches = (words) => words.toLowerCase().includes(wanted);
+  const wanted = visible(searchText()).toLowerCase();
+  const matches = (words) => visible(words).toLowerCase().includes(wanted);
   return locks.flatMap((lock) => {
     const holder = matches(lock.name) ? lock.holders[0] : lock.holders.find((h) => matches(who(h)));
     if (!holder && !matches(lock.name)) return [];

@@ -7,6 +7,7 @@ import { element, quiet, update } from "./dom.js";
 import { health, nodes } from "./health.js";
 import { lockPage } from "./lock.js";
 import { listPage, overviewPage } from "./overview.js";
+import { visible } from "./words.js";
 
 const POLL_MS = 2000;
 
@@ -15,7 +16,7 @@ const catalog = new Catalog(query.get("prefix") ?? "", draw);
 
 function choosePage() {
   if (query.has("lock")) {
-    document.title = `${query.get("lock")} · Holdfast`;
+    document.title = `${visible(query.get("lock"))} · Holdfast`;
     return lockPage(query.get("lock"));
   }
   return query.has("prefix") ? listPage(catalog) : overviewPage(catalog);

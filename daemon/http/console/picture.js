@@ -2,7 +2,7 @@
 // holder the locks that it waits for. If the tree is too wide, it is drawn as an indented outline.
 
 import { element, lockAddress } from "./dom.js";
-import { duration, isElection, who } from "./words.js";
+import { duration, isElection, visible, who } from "./words.js";
 
 // In pixels, for the font of console.css.
 const LETTER = 7.3;
@@ -51,7 +51,7 @@ function waiterBoxes(lock, most) {
 function linesOf(box, width) {
   const perLine = Math.floor((width - 20) / LETTER);
   const room = perLine * TITLE_LINES;
-  const letters = [...box.title];
+  const letters = [...visible(box.title)];
   if (letters.length > room) letters.splice(room - perLine, letters.length - room + 1, "…");
   return Array.from({ length: Math.max(1, Math.ceil(letters.length / perLine)) },
     (_, i) => letters.slice(i * perLine, (i + 1) * perLine).join(""));

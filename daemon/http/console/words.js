@@ -1,6 +1,16 @@
 // Formats numbers, owners and commands for display.
 
 const TIME_UNITS = [["d", 86400e3], ["h", 3600e3], ["m", 60e3], ["s", 1e3]];
+// Control and format characters, which include the bidirectional ones, and all spaces but U+0020.
+const INVISIBLE = /(?! )[\p{Cc}\p{Cf}\p{Z}]/gu;
+
+/** Escapes invisible characters in lockctl's notation: \x0a, \u202e, \U000e0041. */
+export const visible = (words) => words.replace(INVISIBLE, (letter) => {
+  const code = letter.codePointAt(0);
+  const hex = (digits) => code.toString(16).padStart(digits, "0");
+  if (code < 0x80) return `\\x${hex(2)}`;
+  return code <= 0xffff ? `\\u${hex(4)}` : `\\U${hex(8)}`;
+});
 
 /** Formats a duration with at most two units: 350ms, 12s, 1h30m. */
 export function duration(ms) {
@@ -34,13 +44,20 @@ export function who({ owner, lease }) {
 export const isElection = (lock) => lock.kind === "election";
 
 /** The value that an election's leader has published, cut after `most` characters. */
-export function electionValue({ value, valueBase64 }, most = Infinity) {
+export function electionValue({ value, valueBase64 }, most) {
   const letters = [...(valueBase64 ? `base64: ${valueBase64}` : value ?? "")];
   return letters.length > most ? `${letters.slice(0, most).join("")}…` : letters.join("");
 }
 
+/** Spells a character for the shell in ASCII. This uses printf, because dash lacks $'...'. */
+function printed(letter) {
+  const octal = (byte) => `\\${byte.toString(8).padStart(3, "0")}`;
+  return `"$(printf '${Array.from(new TextEncoder().encode(letter), octal).join("")}')"`;
+}
+
 function quoted(word) {
-  return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
+  if (/^[\w@%+:,./-]+$/.test(word)) return word;
+  return `'${word.replace(/'/g, "'\\''").replace(INVISIBLE, (letter) => `'${printed(letter)}'`)}'`;
 }
 
 /** Builds a command line for a POSIX shell. A name that begins with "-" goes after "--". */

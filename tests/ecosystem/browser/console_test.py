@@ -248,6 +248,32 @@ def test_names_stay_text_and_the_command_frees_the_lock(browser, well, name, tmp
         browser.wait_text("forced")
 
 
+def test_invisible_characters_are_escaped_and_the_command_frees_the_lock(browser, single, tmp_path):
+    name = "it's\u00a0rtl\u202egnp\U000e0041.exe"
+    shown = r"it's\u00a0rtl\u202egnp\U000e0041.exe"
+    owner = {"host": "web\u200b1", "reason": "one\u2028two\u2066"}
+    Api(single.nodes[1].address).open(owner=owner).hold(name)
+    assert shown in single.lockctl("ls").stdout
+    for query in {}, {"prefix": name}, {"filter": name}, {"filter": shown}, {"lock": name}:
+        browser.open(single.nodes[1].address, **query)
+        browser.wait_text(shown, r"web\u200b1", r"one\u2028two\u2066")
+        assert shown in browser.texts("h2 .name" if "lock" in query else "td:first-child .name")
+        assert browser.ask("document.title + document.querySelector('main').textContent"
+                           ).isprintable()
+    assert "release-force" in run_every_command(browser, single, tmp_path)
+    browser.wait_text("The lock has no holder.")
+
+
+def test_a_long_election_value_is_cut(browser, single):
+    election = {"name": "scheduler", "kind": "election"}
+    Api(single.nodes[1].address).open().hold(election, value="v\n" * 30_000)
+    session_on(single, "second").queue(election)
+    for query in {}, {"lock": "scheduler"}:
+        browser.open(single.nodes[1].address, **query)
+        browser.wait_text(r"v\x0av\x0a…")
+        assert browser.ask("document.documentElement.scrollHeight") < 2500
+
+
 def test_every_command_on_every_page_runs(browser, cell, tmp_path):
     cell.wait_leader()
     for change in (("acquire", "gpus", "--capacity", "4", "--permits", "2", "--ttl", "1h"),
