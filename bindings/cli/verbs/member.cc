@@ -85,6 +85,10 @@ void remind_of_ban(const Context& context, const CellStatus& before, uint64_t id
                   certificate));
 }
 
+bool is_temporary(const Error& error) {
+  return error.code() == Code::timeout || error.code() == Code::conflict;
+}
+
 // Makes a change as soon as it isn't refused any more; tells on stderr why not, whenever that
 // changes. It also retries after a timeout, since a change takes several writes in a row.
 template <class Change>
@@ -99,8 +103,7 @@ Membership change_when_ready(Context& context, steady_clock::time_point until,
       // If the retry was never sent, only the earlier error says that the change may take effect.
       if (timed_out && error.code() == Code::unavailable) std::rethrow_exception(timed_out);
       timed_out = error.code() == Code::timeout ? std::current_exception() : nullptr;
-      const bool is_temporary = timed_out || error.code() == Code::conflict;
-      if (!is_temporary || steady_clock::now() > until) throw;
+      if (!is_temporary(error) || steady_clock::now() > until) throw;
       const std::string why = error.what();
       // The numbers in a timeout or a lag change with each attempt.
       const bool varies = timed_out || has_detail(error, "lag");
@@ -292,7 +295,21 @@ struct ByIdOptions {
 // Without -w, there is only one attempt.
 template <class Change>
 Membership change_within(Context& context, std::optional<milliseconds> wait, const Change& change) {
-  return wait ? change_when_ready(context, steady_clock::now() + *wait, change) : change();
+  if (!wait) return change();
+  const auto until = steady_clock::now() + *wait;
+  try {
+    return change_when_ready(context, until, change);
+  } catch (const Error& error) {
+    if (!is_temporary(error) || steady_clock::now() <= until) throw;
+    throw Error(error.code(),
+                fmt::format("the wait of {} ran out: {}", format_duration(*wait), error.what()),
+                error.detail());
+  }
+}
+
+bool is_only_voter(const CellStatus& status, uint64_t id) {
+  return std::ranges::all_of(
+      status.nodes, [id](const NodeStatus& node) { return node.voter == (node.id == id); });
 }
 
 void promote_node(Context& context, const ByIdOptions& options) {
@@ -304,8 +321,9 @@ void promote_node(Context& context, const ByIdOptions& options) {
 void remove_node(Context& context, const ByIdOptions& options) {
   Cell cell = connect_for_voter_change(context);
   const CellStatus before = cell.status();
-  print(context,
-        change_within(context, options.wait, [&] { return cell.remove_member(options.id); }));
+  // The cell refuses to remove its last voter with a conflict, but that one isn't temporary.
+  const auto wait = is_only_voter(before, options.id) ? std::nullopt : options.wait;
+  print(context, change_within(context, wait, [&] { return cell.remove_member(options.id); }));
   remind_of_ban(context, before, options.id);
 }
 
@@ -315,7 +333,7 @@ void add_by_id(Verbs& verbs, CLI::App* group, const char* name, const char* desc
   CLI::App* app = verbs.add_under(group, name, description, details);
   add_count(app, "ID", options->id, 1, UINT32_MAX, "The node's id").type_name("").required();
   add_duration(app, "-w,--wait", options->wait,
-               "How long to retry if the cell isn't ready for the change (default: don't retry)");
+               "How long to retry while the leader refuses the change (default: don't retry)");
   verbs.on(app, [options, change](Context& context) {
     change(context, *options);
     return kExitDone;
@@ -341,7 +359,7 @@ void add_member(Verbs& verbs) {
             &Cell::add_member);
   add_by_id(verbs, group, "promote", "Make a learner a voter, once it has caught up",
             "Fails if the learner hasn't joined yet or lags too far behind the leader, unless\n"
-            "you wait for it with -w.\n"
+            "you wait for it with -w. Only --timeout limits the wait for a leader.\n"
             "\nExample:\n"
             "  lockctl member promote 4 -w 10m",
             promote_node);

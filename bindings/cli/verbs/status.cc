@@ -118,6 +118,16 @@ std::string why_no_spare(const CellStatus& status) {
   return "no more nodes may fail" + (has_cause ? " [" + findings.front().code + "]" : "");
 }
 
+// Only a cell with a leader is judged, because a minority may report an outdated membership.
+void require_three_voters(const CellStatus& status) {
+  const auto voters = std::ranges::count_if(status.nodes, &NodeStatus::voter);
+  if (leader_of(status) == 0 || voters >= 3) return;
+  throw Failure(kExitNo, "conflict",
+                fmt::format("waiting can't help: a cell needs 3 voters to spare one, and this one "
+                            "has {}. It is unavailable while any voter is stopped",
+                            voters));
+}
+
 // Returns the last of kSpareReports consecutive reports in which a node may fail. Waiting can't fix
 // the endpoints, so a report of the wrong cell, or of several, is returned at once and fails later.
 Report wait_for_spare(const Context& context, std::optional<std::chrono::milliseconds> limit) {
@@ -128,6 +138,7 @@ Report wait_for_spare(const Context& context, std::optional<std::chrono::millise
     try {
       Report report = ask_for_report(context);
       if (report.is_of_wrong_cell() || !report.status.others.empty()) return report;
+      require_three_voters(report.status);
       obstacle = why_no_spare(report.status);
       in_a_row = obstacle.empty() ? in_a_row + 1 : 0;
       if (in_a_row == kSpareReports) return report;
@@ -205,7 +216,7 @@ void add_status(Verbs& verbs) {
   auto options = std::make_shared<StatusOptions>();
   add_flag(app, "--check", options->check, "Exit 1 if any finding is critical or a warning");
   add_flag(app, "--wait-for-spare", options->wait_for_spare,
-           "First wait until one more node may fail, for 10s in a row");
+           "First wait until one more node may fail, for 10s in a row (needs 3 voters)");
   add_duration(app, "-w,--wait", options->wait,
                "With --wait-for-spare: exit 75 after this time (default: no limit)");
   verbs.on(app, [options](Context& context) { return show_status(context, *options); });

@@ -33,9 +33,10 @@ def test_the_wait_for_a_spare_ends_ten_seconds_after_the_last_fault(cell, shell)
     assert time.monotonic() - restarted >= 10
 
 
-def test_the_wait_for_a_spare_times_out_with_the_reason(single):
-    single.wait_leader()
-    for endpoints, reason in ((single.endpoints, "no more nodes may fail"),
+def test_the_wait_for_a_spare_times_out_with_the_reason(cell):
+    leader = cell.wait_leader()
+    cell.kill(next(i for i in cell.nodes if i != leader))
+    for endpoints, reason in ((cell.endpoints, "no more nodes may fail"),
                               (own_address() + ":7440", "refused")):
         with Shell(endpoints) as shell:
             done = shell.run("--timeout", "1s", "status", "--wait-for-spare", "--wait", "2s")
@@ -54,6 +55,23 @@ def test_the_wait_for_a_spare_fails_at_once_with_wrong_endpoints(cell, single):
         assert shell.code("status", "--wait-for-spare") == NO
 
 
+def test_the_wait_for_a_spare_fails_at_once_with_too_few_voters(cell, single):
+    leader = cell.wait_leader()
+    single.wait_leader()
+    cell.change("member", "remove", next(i for i in cell.nodes if i != leader))
+    for endpoints, voters in (single.endpoints, 1), (cell.endpoints, 2):
+        with Shell(endpoints) as shell:
+            done = shell.run("status", "--wait-for-spare", "-w", "20s")
+        assert done.returncode == NO and f"this one has {voters}" in done.stderr
+
+
+def test_the_removal_of_the_last_voter_is_not_retried(single):
+    single.wait_leader()
+    with Shell(single.endpoints) as shell:
+        done = shell.run("member", "remove", "1", "-w", "20s")
+    assert done.returncode == NO and "last voter" in done.stderr and "wait" not in done.stderr
+
+
 def test_a_promotion_waits_for_its_learner_but_not_for_a_wrong_id():
     with Cell(nodes=1) as cell, Shell(cell.endpoints) as shell:
         cell.wait_leader()
@@ -62,7 +80,9 @@ def test_a_promotion_waits_for_its_learner_but_not_for_a_wrong_id():
         for verb in "promote", "remove":
             assert shell.code("member", verb, "9", "-w", "1h") == USAGE
         assert shell.code("member", "promote", "2") == NO
-        assert shell.code("member", "promote", "2", "--wait", "1s") == NO
+        done = shell.run("member", "promote", "2", "--wait", "1s")
+        assert done.returncode == NO
+        assert "the wait of 1s ran out: node 2 has not joined yet" in done.stderr
         promotion = start_until(shell, "has not joined yet", "member", "promote", "2", "-w", "1m")
         cell.join(2)
         assert promotion.wait(90) == 0 and cell.members()[2]["voter"]
