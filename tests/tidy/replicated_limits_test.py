@@ -97,6 +97,7 @@ NOT_REPLICATED = {
     "digest.cc kFirst": "memory for a digest",
     "digest.cc kPiece": "likewise",
     "dirty_rows.h kClean": "no number that anybody sees",
+    "explain.cc kMaxNestedJobs": "how many jobs a read lists",
     "explain.cc kMaxSearchSteps": "how far a read searches",
     "explain.cc kMaxWaitersOfLock": "how much a read tells",
     "lease_map.h kFewIds": "below how many leases the gaps in memory stay",
