@@ -210,9 +210,8 @@ void add_status(Verbs& verbs) {
                 "highest feature level that a node supports; `member upgrade` raises the cell's\n"
                 "level, which is in the first line. Administrators also see LOG and STATE, the\n"
                 "sizes of a node's databases, and FREE, its free disk space.\n"
-                "\nExamples:\n"
-                "  lockctl status -o json\n"
-                "  lockctl status --wait-for-spare -w 10m && systemctl stop holdfastd");
+                "\nExample:\n"
+                "  lockctl status -o json");
   auto options = std::make_shared<StatusOptions>();
   add_flag(app, "--check", options->check, "Exit 1 if any finding is critical or a warning");
   add_flag(app, "--wait-for-spare", options->wait_for_spare,
