@@ -31,6 +31,11 @@ def test_the_example_functions_print_their_documented_output(cell, tmp_path):
     assert "--- PASS: Example" in said, said
 
 
+def test_go_test_needs_no_cell_unless_the_examples_are_selected(tmp_path):
+    said = installed.run("go", "test", "-v", "-vet=off", cwd=installed.copy_package("go", tmp_path))
+    assert "PASS" in said and "Example" not in said, said
+
+
 def test_the_election_examples_of_the_readme_compile(commands):
     folder = commands("go")[0][0].parent
     _, lead, observe = pages.blocks_of("bindings/go/README.md", "go")
