@@ -54,7 +54,8 @@ def plan(deployment: Deployment) -> Plan:
         obstacle = ""
     starts_daemons = not obstacle
 
-    steps = Plan("The old cell is back. See `kubectl holdfast status`." if starts_daemons else
+    steps = Plan("The old cell is back. Its pods may need a minute to become ready: see `kubectl "
+                 "holdfast status`." if starts_daemons else
                  f"The volumes have their old files. No daemon was started, because {obstacle}.")
     steps.premise = progress.run
     steps.notes.append(f"the `{progress.command}` is in the phase {progress.phase}.")

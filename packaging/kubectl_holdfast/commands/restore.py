@@ -113,8 +113,11 @@ def load_progress(deployment: Deployment, source: Source, longest_ttl_s: float) 
         progress.applies_manifest |= stateful_set is None
         return progress
     if progress.source != source.identity:
-        raise Failure(f"this is another source than before ({progress.source}), and "
-                      + deployment.describe_unfinished(progress))
+        advice = (f"Finish it with that source. {START_OVER_ADVICE}" if progress.phase == STARTING
+                  else "To use this one, run `kubectl holdfast abort` first")
+        raise Failure(f"a `kubectl holdfast {progress.command}` is unfinished, in the phase "
+                      f"{progress.phase}, and began with another source ({progress.source}). "
+                      + advice)
     if stateful_set is None or (progress.phase != STARTING and not in_maintenance):
         raise Failure(f"the unfinished `{progress.command}` can't be resumed, because the "
                       f"StatefulSet or {MAINTENANCE} was removed meanwhile. "
