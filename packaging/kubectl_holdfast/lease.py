@@ -97,7 +97,7 @@ class Lease:
                 return self._write(expired)
             except Failure as failure:
                 if data_of(self._read()) == data_of(expired):  # no other command was faster
-                    raise Failure(f"can't take the lease in the ConfigMap {LEASE}: {failure}") from None
+                    raise Failure(f"can't take the lease {LEASE}: {failure}") from None
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:
