@@ -152,7 +152,8 @@ class Kubectl:
         """Returns once the object with that UID is gone or terminating."""
         # A kuberc can make kubectl ask, and without an answer it deletes nothing and exits with 0.
         # The flag against that comes second, because kubectl before 1.29 rejects it.
-        for flags in [], ["--interactive=false"]:
+        attempts: list[list[str]] = [[], ["--interactive=false"]]
+        for flags in attempts:
             # kubectl's own wait can miss the deletion, because the successor has the same name.
             output = self.change("delete", kind, name, "--ignore-not-found", "--wait=false", *flags)
             metadata = (self.get(kind, name) or {}).get("metadata")
