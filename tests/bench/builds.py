@@ -5,14 +5,18 @@ import dataclasses
 import json
 import os
 import pathlib
+import resource
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator, Sequence
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "harness"))
 from cell import ROOT, Cell, binary  # noqa: E402
 from guardian import undone_by  # noqa: E402
+
+OLD_S = 31  # a node with TLS yields in elections for 30 s after its start (P7)
 
 
 @contextlib.contextmanager
@@ -27,6 +31,30 @@ def leader_last(cell: Cell) -> str:
     leader = cell.wait_leader()
     endpoints = dict(zip(cell.nodes, cell.endpoints.split(","), strict=True))
     return ",".join(endpoints[node] for node in sorted(endpoints, key=lambda node: node == leader))
+
+
+def leader_first(cell: Cell) -> str:
+    return ",".join(reversed(leader_last(cell).split(",")))
+
+
+def age_s(pid: int) -> float:
+    stat = pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="utf-8")
+    started_ticks = int(stat.rpartition(")")[2].split()[19])
+    return time.clock_gettime(time.CLOCK_BOOTTIME) - started_ticks / os.sysconf("SC_CLK_TCK")
+
+
+def wait_until_old(cell: Cell) -> None:
+    """Call this before the failover of a cell with TLS."""
+    youngest_s = min(age_s(node.process.pid) for node in cell.nodes.values())
+    time.sleep(max(0, OLD_S - youngest_s))
+
+
+def descriptors() -> int:
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+
+
+def lift_limit() -> None:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors(), descriptors()))
 
 
 @dataclasses.dataclass(frozen=True)

@@ -9,18 +9,20 @@ import contextlib
 import dataclasses
 import functools
 import json
+import math
 import pathlib
-import resource
 import statistics
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 
-from builds import binary, leader_last
+from builds import Build, binary, descriptors, leader_last, lift_limit, wait_until_old
 from cell import wait_for
 from cpu_limit import cpu_clock, limited
+from election_crowds import FREEZE, PEAK_S, RENEWAL_PERIOD_S, Times, through_faults
 from holdfast_service import HoldfastService, resident_mb
+from own_network import own_network
 from package_crowds import LANGUAGES, through_failovers
 from report import figure, grid, hardware
 
@@ -29,14 +31,15 @@ FEW_CONNECTIONS = 50  # a package dials fewer in a failover, however many locks 
 SPARE_DESCRIPTORS = 250  # of a node: for its files, its peers, and lockctl
 PROCESSES = 4  # of clients: each has a node's descriptors, and a client needs up to four
 LEASES_OF_LOCKS = 500
-RENEWAL_PERIOD_S = 10 / 3  # of the usual TTL
+RECOVERY_S = 30
 
 
 @dataclasses.dataclass(frozen=True)
 class Figure:
     what: str
     unit: str
-    # "grows" with the size, by MOST_TIMES at most; "zero"; "few": under FEW_CONNECTIONS; "": none
+    # "grows" with the size, by MOST_TIMES at most; "zero"; "few": under FEW_CONNECTIONS;
+    # "soon": within RECOVERY_S; "": none
     rule: str = "grows"
 
 
@@ -103,17 +106,7 @@ class Helpers(contextlib.ExitStack):
 
 # -- the crowds ------------------------------------------------------------------------------------
 
-def descriptors() -> int:
-    return resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-
-
-def lift_limit() -> None:
-    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors(), descriptors()))
-
-
-def clients(service: HoldfastService, count: int, rest_s: float = 0,
-            node_cpu: float | None = None) -> Figures:
-    """`rest_s`: between the restart of the killed node and the next failover."""
+def clients(service: HoldfastService, count: int, node_cpu: float | None = None) -> Figures:
     cell, leader = service.cell, Leader(service)
     with Helpers() as crowd:
         for number in range(PROCESSES):
@@ -127,10 +120,13 @@ def clients(service: HoldfastService, count: int, rest_s: float = 0,
         yield Figure("they only renew: processor time for each renewal", "us", rule=""), (
             1e6 * share * RENEWAL_PERIOD_S / count)
 
+        if service.setting == "secured":
+            wait_until_old(cell)
         yield from failover(service, crowd, "kill -9", cell.kill, node_cpu)
         cell.start()
         service.wait_settled()
-        time.sleep(rest_s)
+        if service.setting == "secured":
+            wait_until_old(cell)
         yield from failover(service, crowd, "SIGSTOP", cell.pause, node_cpu)
         for node in cell.nodes:
             cell.resume(node)  # or the status would wait for the stopped one
@@ -187,76 +183,128 @@ def holds(language: str, service: HoldfastService, count: int) -> Figures:
         yield Figure(f"mTLS, {fault} of the leader: new connections", "", rule="few"), dialled
 
 
+def candidates(language: str, service: HoldfastService, count: int,
+               node_cpu: float | None = None) -> Figures:
+    for fault, outcome in through_faults(service, language, count, node_cpu):
+        # The freeze is longer than the TTL, so it costs every leader its lock.
+        yield Figure(f"{fault}: clients that have lost their lock", "",
+                     rule="" if fault == FREEZE else "zero"), outcome.lost
+        yield Figure(f"{fault}: new connections per client", "each", rule=""), outcome.connections
+        yield Figure(f"{fault}: recovery, until all elections have a leader", "s", rule="soon"), (
+            outcome.recovery_s)
+        yield Figure(f"{fault}: elections left without a leader", "", rule="zero"), (
+            outcome.leaderless)
+        yield Figure(f"{fault}: clients' share of a core in their busiest {PEAK_S} s", "%",
+                     rule=""), 100 * outcome.client_cores
+
+
 MOST_CLIENTS = (descriptors() - SPARE_DESCRIPTORS) // 10 * 10
-TAKE_NODE_CPU = ("clients", "tls-clients")
+# These crowds measure no growth, so they run without a tenth, and can be compared across builds.
+COMPARABLE = tuple(f"{each}-clients" for each in LANGUAGES)
+SECURED = ("tls-clients", *COMPARABLE)
+TAKE_NODE_CPU = ("clients", *SECURED)
 CROWDS: dict[str, tuple[Callable[..., Figures], int]] = {
     "clients": (clients, min(7000, MOST_CLIENTS)),
-    "tls-clients": (functools.partial(clients, rest_s=30), min(5000, MOST_CLIENTS)),
+    "tls-clients": (clients, min(5000, MOST_CLIENTS)),
     "leases": (leases, 100_000),
     "locks": (locks, 1_000_000),
     "waiters": (waiters, 50_000),
     **{f"{each}-holds": (functools.partial(holds, each), 5000) for each in LANGUAGES},
+    **{f"{each}-clients": (functools.partial(candidates, each), 500) for each in LANGUAGES},
 }
 
 
 # -- the table -------------------------------------------------------------------------------------
 
-def judge(rule: str, tenth: Sequence[float], whole: Sequence[float]) -> dict:
-    """A lost lease or a storm counts in any round. Of the other figures the median counts."""
-    def pick(samples: Sequence[float]) -> float:
-        return max(samples) if rule in ("zero", "few") else statistics.median(samples)
+def pick(rule: str, samples: Sequence[float]) -> float | None:
+    """A lost lease, a storm or a slow recovery counts in any round. Otherwise the median counts."""
+    if not samples:
+        return None
+    return max(samples) if rule in ("zero", "few", "soon") else statistics.median(samples)
 
-    small, large = (pick(samples) if samples else None for samples in (tenth, whole))
+
+def judge(rule: str, tenth: Sequence[float] | None, whole: Sequence[float]) -> dict:
+    """`tenth` is None for a crowd that runs without one."""
+    small, large = pick(rule, tenth or ()), pick(rule, whole)
     times = large / small if rule == "grows" and small and large else None
-    passed = {"zero": small == large == 0, "grows": times is not None and times <= MOST_TIMES,
-              "few": all(each is not None and each < FEW_CONNECTIONS for each in (small, large))}
+    sizes = (large,) if tenth is None else (small, large)
+    passed = {"zero": all(each == 0 for each in sizes),
+              "grows": times is not None and times <= MOST_TIMES,
+              "few": all(each is not None and each < FEW_CONNECTIONS for each in sizes),
+              "soon": all(each is not None and each <= RECOVERY_S for each in sizes)}
     return {"tenth": small, "all": large, "times": times, "pass": passed.get(rule)}
 
 
-def print_rows(rows: Sequence[dict], output: str, version: str, node_cpu: float | None) -> None:
-    if output == "json":
-        print(json.dumps({"hardware": hardware(), "version": version, "nodeCpu": node_cpu,
-                          "rows": rows}, indent=2))
-        return
-    lines = [["crowd", "what", "a tenth", "all", "times", "verdict"]]
+def print_json(rows: Sequence[dict], versions: Sequence[str], node_cpu: float | None) -> None:
+    """JSON has no infinity, so the time of a crowd that hasn't recovered is null."""
+    rows = [{key: None if value == math.inf else value for key, value in row.items()}
+            for row in rows]
+    print(json.dumps({"hardware": hardware(), **dict(zip(("version", "againstVersion"), versions)),
+                      "nodeCpu": node_cpu, "rows": rows}, indent=2))
+
+
+def print_table(rows: Sequence[dict], output: str, versions: Sequence[str], node_cpu: float | None,
+                against: Build | None) -> None:
+    lines = [["crowd", "what", "a tenth", "all", "times", *([against.title] if against else []),
+              "verdict"]]
     lines += ([f"{row['size']:,} {row['crowd']}".replace(",", " "), row["what"],
                figure(row["tenth"], row["unit"]), figure(row["all"], row["unit"]),
                f"{row['times']:.1f}x" if row["times"] else "",
+               *([figure(row["against"], row["unit"])] if against else []),
                {None: "", True: "PASS", False: "MISS"}[row["pass"]]] for row in rows)
     print(*grid(lines, output), "",
           f"Memory and processor time are the leader's. They may grow {MOST_TIMES} times.",
-          f"Each client is the library's Core with its own connections, on {PROCESSES} threads.",
+          f"A C++ client is the library's Core with its own connections, on {PROCESSES} threads.",
           f"One process has all holds of a language. It must dial under {FEW_CONNECTIONS} times.",
-          f"All nodes and clients share {hardware()}; {version}.", sep="\n")
+          f"Elections must recover within {RECOVERY_S} s, and are watched for {Times.give_up} s. "
+          f"A freeze lasts {Times.freeze} s.",
+          f"All nodes and clients share {hardware()}; {' against '.join(versions)}.", sep="\n")
     if node_cpu:
         print(f"During the failovers of clients, each node had {node_cpu} of a core.")
 
 
+def run_crowd(name: str, service: HoldfastService, count: int, node_cpu: float | None) -> Figures:
+    options = {"node_cpu": node_cpu} if name in TAKE_NODE_CPU else {}
+    with own_network() if name in COMPARABLE else contextlib.nullcontext():
+        try:
+            service.start(["--max-connections", str(descriptors())],
+                          "secured" if name in SECURED else "")
+            service.wait_recorded()
+            yield from CROWDS[name][0](service, count, **options)
+        finally:
+            service.stop()
+
+
 def measure_crowds(directory: pathlib.Path, sizes: dict[str, int], rounds: int, output: str,
-                   node_cpu: float | None = None) -> int:
+                   node_cpu: float | None = None, against: Build | None = None) -> int:
     """Says each figure on stderr as it comes, prints the table, and returns the exit status."""
-    service = HoldfastService(directory, seconds=0)
-    samples: dict = collections.defaultdict(lambda: ([], []))  # of a tenth, and of all
+    own = HoldfastService(directory, seconds=0)
+    other = against and HoldfastService(directory / "against", 0, against)
+    samples: dict = collections.defaultdict(lambda: {"tenth": [], "all": [], "against": []})
     has_failed = False
     try:
         for name, size in list(sizes.items()) * rounds:
-            options = {"node_cpu": node_cpu} if name in TAKE_NODE_CPU else {}
-            for side, count in enumerate((size // 10, size)):
+            runs = [] if name in COMPARABLE else [("tenth", own, size // 10)]
+            runs += [("all", own, size), *([("against", other, size)] if other else [])]
+            for column, service, count in runs:
+                title = f"{count} {name}" + (f" of {service.title}" if service is other else "")
                 try:
-                    service.start(["--max-connections", str(descriptors())],
-                                  "secured" if name == "tls-clients" else "")
-                    service.wait_recorded()
-                    for found, value in CROWDS[name][0](service, count, **options):
-                        samples[name, found][side].append(value)
-                        print(f"{count} {name}, {found.what}: {figure(value, found.unit)}",
-                              file=sys.stderr)
+                    with contextlib.closing(run_crowd(name, service, count, node_cpu)) as figures:
+                        for found, value in figures:
+                            samples[name, found][column].append(value)
+                            print(f"{title}, {found.what}: {figure(value, found.unit)}",
+                                  file=sys.stderr)
                 except (RuntimeError, AssertionError, TimeoutError) as error:
                     has_failed = True
-                    print(f"{count} {name}: FAILED: {error}", file=sys.stderr)
-                finally:
-                    service.stop()
+                    print(f"{title}: FAILED: {error}", file=sys.stderr)
     finally:
         rows = [{"crowd": name, "size": sizes[name], "what": found.what, "unit": found.unit,
-                 **judge(found.rule, *taken)} for (name, found), taken in samples.items()]
-        print_rows(rows, output, service.version(), node_cpu)
+                 **judge(found.rule, None if name in COMPARABLE else taken["tenth"], taken["all"]),
+                 **({"against": pick(found.rule, taken["against"])} if other else {})}
+                for (name, found), taken in samples.items()]
+        versions = [service.version() for service in (own, other) if service]
+        if output == "json":
+            print_json(rows, versions, node_cpu)
+        else:
+            print_table(rows, output, versions, node_cpu, against)
     return 1 if has_failed or any(row["pass"] is False for row in rows) else 0

@@ -1,10 +1,13 @@
 """The benchmark must measure each build with its own programs, in turns, and judge as it says."""
 
 import json
+import math
 import os
 import pathlib
 import runpy
+import shutil
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -12,14 +15,16 @@ import time
 
 import pytest
 
-from builds import Build
+from builds import Build, age_s
 from cell import wait_for
 from cpu_limit import cpu_clock, limited
 from crowds import Helpers, judge
+from election_crowds import FREEZE, KILL, Terms, Times, through_fault
 from fault_trials import misses_target, summarize
 from holdfast_service import HoldfastService
+from own_network import connections_opened, own_network
 from peer_service import PeerService
-from report import Result, as_json, table
+from report import Result, as_json, figure, table
 from rows import ROWS
 from workers import answers
 
@@ -123,6 +128,67 @@ def test_a_crowd_under_rules_has_one_thread_and_counts_its_losses(tmp_path):
         for lost in 0, 20:  # the second kill leaves no quorum
             cell.kill(cell.wait_leader())
             assert int(crowd.ask()[0][0]) == lost
+
+
+def test_a_crowd_must_recover_within_30_s_in_every_round():
+    assert judge("soon", None, [0, 30])["pass"] is True
+    assert judge("soon", None, [1, 1, 31])["pass"] is False
+    assert judge("soon", None, [])["pass"] is False
+    never = judge("soon", None, [1, 1, math.inf])
+    assert (figure(never["all"], "s"), never["pass"]) == ("not recovered", False)
+
+
+def test_elections_have_recovered_only_since_the_last_gap_in_any():
+    terms = Terms(["a", "b"])
+    for now, (line, since) in enumerate([
+            ("leads a 1", math.inf), ("leads b 2", 1), ("leads a 3", 1), ("lost a 1", 1),
+            ("lost b 2", math.inf), ("leads b 4", 5)]):
+        terms.note(line, now)
+        assert terms.complete_since == since, line
+
+
+def test_a_loss_counts_once_whether_the_client_or_the_cell_reports_it():
+    before = {"kept": 1, "by-client": 2, "by-both": 3, "replaced": 4, "freed": 5}
+    terms = Terms(list(before))
+    for name, token in before.items():
+        terms.note(f"leads {name} {token}", 0)
+    terms.note("lost by-client 2", 1)
+    terms.note("lost by-both 3", 1)
+    assert terms.count_lost(before, {"kept": 1, "by-client": 2, "replaced": 6}) == 4
+
+
+@pytest.mark.needs("networks")
+def test_connections_count_unless_they_are_refused():
+    with own_network():
+        with socket.create_server(("127.0.0.1", 0)) as never_accepts:
+            address = never_accepts.getsockname()
+            socket.create_connection(address).close()
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(address)
+        assert connections_opened() == 1
+
+
+def test_the_age_of_a_process_counts_from_its_start():
+    began = time.monotonic()
+    with subprocess.Popen(["true"]) as process:
+        assert 0 <= age_s(process.pid) < time.monotonic() - began + 0.02  # two ticks of /proc
+
+
+@pytest.mark.parametrize("language, compiler, fault, lost", [
+    ("go", "go", FREEZE, 2), ("node", "node", KILL, 0), ("java", "javac", KILL, 0)])
+def test_candidates_report_their_losses_and_recover(language, compiler, fault, lost, tmp_path,
+                                                    monkeypatch):
+    if not shutil.which(compiler):
+        pytest.skip(f"{compiler} is not installed")
+    monkeypatch.setattr("builds.OLD_S", 0)
+    service = HoldfastService(tmp_path, seconds=0)
+    try:
+        service.start(setting="secured")
+        outcome = through_fault(fault, service, language, 4, 0.5, Times(watch=1, stable=1))
+    finally:
+        service.stop()
+    assert (outcome.lost, outcome.leaderless) == (lost, 0)
+    assert 0 < outcome.recovery_s < math.inf if lost else outcome.recovery_s == 0
 
 
 def test_a_limited_process_gets_only_its_share_and_runs_again_afterwards():

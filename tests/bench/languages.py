@@ -44,23 +44,29 @@ def program(name: str) -> str:
 
 
 @functools.cache
-def client_command(build: Build, language: str, directory: pathlib.Path) -> list[str]:
-    """Builds the program below the directory. It needs `build.environment()` to run."""
+def client_command(build: Build, language: str, directory: pathlib.Path,
+                   kind: str = "pairs") -> list[str]:
+    """Builds the program below the directory. It needs `build.environment()` to run.
+
+    The other kind is "leaders", which election_crowds.py describes.
+    """
     if language == "python":
         return [sys.executable, "-B", str(HERE / "python_pairs.py")]
-    package, folder = build.source / "bindings" / language, directory / build.title / language
+    package = build.source / "bindings" / language
+    folder = directory / build.title / f"{language}-{kind}"
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     if language == "go":
-        subprocess.run([program("go"), "build", "-o", folder, HERE / "go_pairs.go"], check=True,
-                       cwd=package, env={**os.environ, "GOPROXY": "off"})
-        return [str(folder / "go_pairs")]
+        subprocess.run([program("go"), "build", "-o", folder, HERE / f"go_{kind}.go"],
+                       check=True, cwd=package, env={**os.environ, "GOPROXY": "off"})
+        return [str(folder / f"go_{kind}")]
     if language == "node":
         shutil.copytree(package, folder / "node_modules/holdfast")
-        return [program("node"), str(shutil.copy(HERE / "node_pairs.mjs", folder))]
-    subprocess.run([program("javac"), "-encoding", "UTF-8", "-d", folder, HERE / "JavaPairs.java",
+        return [program("node"), str(shutil.copy(HERE / f"node_{kind}.mjs", folder))]
+    main = f"Java{kind.title()}"
+    subprocess.run([program("javac"), "-encoding", "UTF-8", "-d", folder, HERE / f"{main}.java",
                     *package.glob("src/main/java/holdfast/*.java")], check=True)
-    return [program("java"), "-cp", str(folder), "JavaPairs"]
+    return [program("java"), "-cp", str(folder), main]
 
 
 class SteppedClient(contextlib.AbstractContextManager):

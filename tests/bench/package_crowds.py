@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Iterator
 
+from builds import wait_until_old
 from holdfast_service import HoldfastService
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "ecosystem/packages"))
@@ -88,6 +89,7 @@ def through_failovers(language: str, service: HoldfastService,
             for first in range(0, count, AT_ONCE):
                 calls = [client.lock(f"bench/{n}") for n in range(count)[first:first + AT_ONCE]]
                 grants += [call for call in calls if call.token]
+            wait_until_old(cell)
             if lost := sum(grant.lost.done() for grant in grants):
                 leaders = sum(line["message"] == "leading"
                               for node in cell.nodes.values() for line in node.log())

@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import math
 import os
 import pathlib
 import re
@@ -14,6 +15,10 @@ AS_GOOD = 0.9  # two runs of one build differ by so much
 def figure(value, unit):
     if value is None:
         return "-"
+    if value == math.inf:
+        return "not recovered"
+    if unit == "each":
+        return f"{value:.1f}"
     if unit == "s":
         return f"{value:.2f} s"
     if unit == "ms" and value < 10:

@@ -9,6 +9,7 @@ import ssl
 import struct
 import time
 
+from builds import wait_until_old
 from holdfast_service import resident_mb
 from timing import p99, seconds
 from workers import running
@@ -137,6 +138,7 @@ def after_failover(cell):
                  for _ in range(PROCESSES)]
         for pipe in pipes:
             pipe.recv()
+        wait_until_old(cell)
         before = round_of_leader()
         cell.kill(cell.wait_leader())
         time.sleep(1.2 * RETURNING_TTL)  # then a lease that wasn't renewed has ended
