@@ -111,16 +111,21 @@ func readAnswer(r request, status int, body []byte, wrongCell error) (*answer, e
 	case r.method == http.MethodDelete && status == http.StatusNoContent:
 		return got, nil
 	case err != nil:
-	case got.Error == nil:
-		if status/100 == 2 && (got.ValidForMs > 0 || r.method == http.MethodGet || r.path == batchPath) {
-			return got, nil
-		}
-	case finalCodes[got.Error.Code] == status:
+	case got.isFinal(r, status):
 		return got, nil
-	case got.Error.Code != "":
+	case got.Error != nil && got.Error.Code != "":
 		return nil, got.Error
 	}
 	return nil, fmt.Errorf("HTTP %d: %.200q", status, body)
+}
+
+// isFinal reports whether a node has either executed the request or definitely rejected it.
+func (a *answer) isFinal(r request, status int) bool {
+	if a.Error != nil {
+		wanted, isKnown := finalCodes[a.Error.Code]
+		return isKnown && status == wanted
+	}
+	return status/100 == 2 && (a.ValidForMs > 0 || r.method == http.MethodGet || r.path == batchPath)
 }
 
 // checkOrigin returns a foreignCellError for a response from another cell. That error wraps the

@@ -17,6 +17,8 @@ const (
 	batchFrom       = 4
 	maxChanges      = 64
 	maxChangesBytes = 64 << 10
+	// How long after a batch's response the next batch may wait for its callers to wake up.
+	longestWaking = 2 * time.Millisecond
 )
 
 // errBatchRefused tells a race to resend its change unbatched. It never reaches a caller.
@@ -31,6 +33,7 @@ type batcher struct {
 	mutex        sync.Mutex
 	pending      map[target]*batch
 	refusedUntil map[target]time.Duration
+	woken        <-chan struct{} // closed once the last response's callers are awake; nil at first
 }
 
 // batch is one request to /v1/batch. It is immutable once it is no longer pending.
@@ -114,11 +117,18 @@ func (b *batch) add(m member, item []byte) {
 	}
 }
 
-// send lets runnable goroutines add their changes, and then sends the batch, without any timer.
+// send lets runnable goroutines add their changes, and then sends the batch.
 // Callers that were woken by the same response thus share the next request.
 func (b *batcher) send(to target, full *batch) {
 	defer full.cancel()
 	b.mutex.Lock()
+	// Yielding alone isn't enough: an idle processor would resume this goroutine at once, while most
+	// of those callers are still queued on another.
+	if woken := b.woken; woken != nil {
+		b.mutex.Unlock()
+		<-woken
+		b.mutex.Lock()
+	}
 	// One yield isn't enough: the scheduler may resume this goroutine ahead of others that are ready.
 	for seen := 0; seen < len(full.members) && b.pending[to] == full; {
 		seen = len(full.members)
@@ -138,8 +148,31 @@ func (b *batcher) send(to target, full *batch) {
 	for _, m := range full.members {
 		m.attempt.isBatched.Store(true)
 	}
-	for i, got := range b.exchange(to, full) {
-		full.members[i].race.deliver(got)
+	b.wake(full.members, b.exchange(to, full))
+}
+
+// wake delivers a batch's outcomes, and holds back the next batch until their races have returned.
+func (b *batcher) wake(members []member, outcomes []outcome) {
+	waking, finish := withTimeout(b.cell.ctx, longestWaking)
+	defer finish()
+	b.mutex.Lock()
+	b.woken = waking.Done()
+	b.mutex.Unlock()
+	for i, m := range members {
+		select {
+		case m.race.outcomes <- outcomes[i]:
+		default: // a race that is busy must not delay the others
+			go m.race.deliver(outcomes[i])
+		}
+	}
+	for i, m := range members {
+		if got := outcomes[i]; got.err == nil && got.answer.Error == nil { // others may retry instead
+			select {
+			case <-m.race.over:
+			case <-waking.Done():
+				return
+			}
+		}
 	}
 }
 
@@ -154,6 +187,10 @@ func (b *batcher) exchange(to target, full *batch) []outcome {
 
 	var results []response
 	if err == nil {
+		if outcomes := finalOutcomes(got, full.members); outcomes != nil {
+			c.pool.answeredAt.Store(int64(now()))
+			return outcomes
+		}
 		results, err = splitResults(got, len(full.members))
 	}
 	if err == errBatchRefused {
@@ -167,6 +204,32 @@ func (b *batcher) exchange(to target, full *batch) []outcome {
 		if err == nil {
 			outcomes[i].answer, outcomes[i].err = c.pool.read(to, m.race.request, results[i])
 		}
+	}
+	return outcomes
+}
+
+// finalOutcomes decodes a response in one pass, if all its results are final and from the client's
+// own cell. It returns nil for any other, whose results must be read separately, so that a
+// malformed one fails only its own change.
+func finalOutcomes(whole response, members []member) []outcome {
+	type result struct {
+		Status int
+		Body   answer
+	}
+	body := struct{ Results []result }{make([]result, 0, len(members))}
+	if whole.status != http.StatusOK || json.Unmarshal(whole.body, &body) != nil ||
+		len(body.Results) != len(members) {
+		return nil
+	}
+	outcomes := make([]outcome, len(members))
+	for i, m := range members {
+		got := &body.Results[i].Body
+		if !got.isFinal(m.race.request, body.Results[i].Status) ||
+			checkOrigin(got.Error, whole.wrongCell) != nil {
+			return nil
+		}
+		got.sent, got.origin, got.namedLeader = whole.sent, whole.origin, whole.namedLeader
+		outcomes[i] = outcome{attempt: m.attempt, answer: got}
 	}
 	return outcomes
 }

@@ -24,6 +24,12 @@ def test_the_cases_that_are_written_in_go_pass(commands, cell):
                       NODE=cell.nodes[1].address, UNRELATED_NODE=unrelated.endpoints)
 
 
+def test_the_batcher_waits_for_callers_but_not_for_ever(tmp_path):
+    package = installed.copy_package("go", tmp_path)
+    shutil.copy(installed.DRIVERS / "go_batcher_test.go", package)
+    assert "--- PASS: Test" in installed.run("go", "test", "-v", "-vet=off", cwd=package)
+
+
 def test_the_example_functions_print_their_documented_output(cell, tmp_path):
     said = installed.run("go", "test", "-v", "-vet=off", "-count=1", "-run=^Example",
                          cwd=installed.copy_package("go", tmp_path),
