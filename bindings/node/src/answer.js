@@ -55,6 +55,25 @@ class BadStatus extends BadAnswer {}
 /** The response comes from a cell other than the client's own, and counts as no response. */
 class OtherCell extends BadAnswer {}
 
+/** One result of POST /v1/batch: a Response whose body is already parsed. */
+class Result {
+  /**
+   * @param {Response} batch
+   * @param {{status: number, body?: unknown}} result
+   */
+  constructor({ sent, cell, leader }, { status, body = {} }) {
+    this.sent = sent;
+    this.cell = cell;
+    this.leader = leader;
+    this.status = status >= 200 ? status : NaN;
+    this.body = body;
+  }
+
+  get text() {
+    return JSON.stringify(this.body);
+  }
+}
+
 /** @param {string} text */
 function objectIn(text) {
   try {
@@ -121,8 +140,9 @@ function badAnswer({ status, text }) {
  * @returns {Answer}
  */
 function readAnswer(method, response, checkId) {
-  const { status, text, sent } = response;
-  const answer = { validForMs: 0, holds: [], ...objectIn(text), sent };
+  const { status, sent } = response;
+  const fields = response instanceof Result ? Object(response.body) : objectIn(response.text);
+  const answer = { validForMs: 0, holds: [], ...fields, sent };
   const foreign = otherCell(response, checkId, answer.error);
   if (foreign) throw foreign;
   if (answer.error) {
@@ -182,10 +202,7 @@ function splitBatch(response, count, checkId) {
   if (response.status === 503 && codeIn(response.text)) throw badAnswer(response);
   const { results } = objectIn(response.text);
   if (response.status !== 200 || !Array.isArray(results) || results.length !== count) return null;
-  return results.map((result) => {
-    const { status, body = {} } = Object(result);
-    return { ...response, status: status >= 200 ? status : NaN, text: JSON.stringify(body) };
-  });
+  return results.map((result) => new Result(response, Object(result)));
 }
 
 module.exports = { BadAnswer, BadStatus, OtherCell, cellIdIn, readAnswer, readBatch, splitBatch };

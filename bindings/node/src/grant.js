@@ -7,6 +7,9 @@ const { now } = require("./clock.js");
 const { makeDisposable } = require("./dispose.js");
 const { HoldfastError, hasCode, lost, nameLoss } = require("./errors.js");
 
+const releaseReason = () =>
+  new HoldfastError({ code: "released", message: "the lock was released" });
+
 class Grant {
   /**
    * @param {import("./pool.js").Pool} pool
@@ -21,8 +24,10 @@ class Grant {
     this._pool = pool;
     this._session = session;
     this._holds = holds;
-    this._ending = new AbortController();
-    this.signal = this._ending.signal;
+    this._isReleased = false;
+    /** @type {AbortController | undefined} */
+    this._controller = undefined;
+    Object.defineProperty(this, "signal", OWN_SIGNAL);
     const { lease } = session;
     lease.lock = holds[0].lock;
     if (maxHoldMs) {
@@ -30,7 +35,7 @@ class Grant {
       lease.cell.wakeRenewerBy(lease.endsAt);
     }
     this._unlink = onAbort(lease.signal, () => {
-      this._ending.abort(nameLoss(holds[0].lock, lease.signal.reason));
+      this._ending().abort(nameLoss(holds[0].lock, lease.signal.reason));
       this._logLoss(lease.signal.reason);
       if (now() >= lease.endsAt) pool.discard(session);
     });
@@ -38,8 +43,12 @@ class Grant {
     this._released = undefined;
   }
 
+  get signal() {
+    return this._ending().signal;
+  }
+
   get held() {
-    return !this.signal.aborted && this._session.lease.isAlive();
+    return !this._isReleased && this._session.lease.isAlive();
   }
 
   release() {
@@ -69,8 +78,18 @@ class Grant {
         throw nameLoss(this._holds[0].lock, outcome);
       });
     this._released = released;
-    this._ending.abort(new HoldfastError({ code: "released", message: "the lock was released" }));
+    this._isReleased = true;
+    if (this._controller) this._controller.abort(releaseReason());
     await released;
+  }
+
+  /** Creates the signal's controller on first use, because it and its abort reason are costly. */
+  _ending() {
+    if (!this._controller) {
+      this._controller = new AbortController();
+      if (this._isReleased) this._controller.abort(releaseReason());
+    }
+    return this._controller;
   }
 
   /** @param {Error & {cause: Error}} error */
@@ -94,6 +113,11 @@ class Grant {
     if (error) throw error;
   }
 }
+
+// A copy of a grant, as in `fetch(url, { ...grant })`, has only the grant's own properties.
+const OWN_SIGNAL = {
+  ...Object.getOwnPropertyDescriptor(Grant.prototype, "signal"), enumerable: true,
+};
 
 /**
  * Releases at the end of `withLock` or of an `await using` block.

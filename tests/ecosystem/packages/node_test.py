@@ -64,6 +64,21 @@ def test_the_cause_of_an_outage_is_still_the_last_attempts_error(run):
           `the cell is unavailable: ${process.env.HOLDFAST_ENDPOINTS}: ${error.cause.message}`);""")
 
 
+def test_a_grants_signal_is_the_same_whenever_it_is_first_read(run):
+    run("""const client = connect(CELL);
+        const early = await client.lock("signal"), { signal } = { ...early };
+        assert(!signal.aborted && signal === early.signal);
+        await early.release();
+        const late = await client.lock("signal");
+        await late.release();
+        const lost = await client.lock("signal");
+        await client.close();
+        for (const grant of [early, late, lost]) {
+          assert(!grant.held && grant.signal.aborted && grant.signal === grant.signal);
+          assert.equal(grant.signal.reason.code, grant === lost ? "leaseLost" : "released");
+        }""")
+
+
 def test_a_burst_of_handshakes_is_spread_over_turns_of_the_loop(run):
     """In one turn they would delay the renewals, in a process that is short of CPU time."""
     run("""const tls = require("node:tls"), dial = tls.connect;
