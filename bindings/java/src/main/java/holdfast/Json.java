@@ -4,7 +4,6 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.stream.Collectors;
 
 /** Reads and writes JSON as maps, lists, strings, doubles and booleans. The JDK has no API. */
 final class Json {
@@ -12,6 +11,9 @@ final class Json {
 
   private final String text;
   private int at;
+
+  /** A value that is already JSON, which write() copies. */
+  record Encoded(String text) {}
 
   private Json(String text) {
     this.text = text;
@@ -27,26 +29,53 @@ final class Json {
   }
 
   static String write(Object value) {
-    if (value instanceof Map<?, ?> object) {
-      return object.entrySet().stream()
-          .map(field -> write(field.getKey()) + ":" + write(field.getValue()))
-          .collect(Collectors.joining(",", "{", "}"));
-    }
-    if (value instanceof List<?> list) {
-      return list.stream().map(Json::write).collect(Collectors.joining(",", "[", "]"));
-    }
-    if (!(value instanceof String)) {
-      return String.valueOf(value);
-    }
-    var out = new StringBuilder("\"");
-    value.toString().codePoints().forEach(c -> {
-      if (Character.isISOControl(c) || Character.getType(c) == Character.SURROGATE) {
-        out.append(String.format("\\u%04x", c));
-      } else {
-        out.append(c == '"' || c == '\\' ? "\\" : "").appendCodePoint(c);
+    var out = new StringBuilder(128);
+    append(out, value);
+    return out.toString();
+  }
+
+  private static void append(StringBuilder out, Object value) {
+    String comma = "";
+    if (value instanceof String string) {
+      appendString(out, string);
+    } else if (value instanceof Encoded encoded) {
+      out.append(encoded.text());
+    } else if (value instanceof Map<?, ?> object) {
+      out.append('{');
+      for (var field : object.entrySet()) {
+        append(out.append(comma), field.getKey());
+        append(out.append(':'), field.getValue());
+        comma = ",";
       }
-    });
-    return out.append('"').toString();
+      out.append('}');
+    } else if (value instanceof List<?> list) {
+      out.append('[');
+      for (Object item : list) {
+        append(out.append(comma), item);
+        comma = ",";
+      }
+      out.append(']');
+    } else {
+      out.append(value);
+    }
+  }
+
+  private static void appendString(StringBuilder out, String string) {
+    out.append('"');
+    int copied = 0;
+    for (int i = 0; i < string.length(); ) {
+      int c = string.codePointAt(i);
+      if (c == '"' || c == '\\') {
+        out.append(string, copied, i).append('\\');
+        copied = i;
+      } else if (Character.isISOControl(c)
+          || c >= Character.MIN_SURROGATE && c <= Character.MAX_SURROGATE) {
+        out.append(string, copied, i).append(String.format("\\u%04x", c));
+        copied = i + 1;
+      }
+      i += Character.charCount(c);
+    }
+    out.append(string, copied, string.length()).append('"');
   }
 
   private Object value(int depth) {
@@ -85,6 +114,11 @@ final class Json {
   }
 
   private String restOfString() {
+    String upToQuote = text.substring(at, text.indexOf('"', at));
+    if (upToQuote.indexOf('\\') < 0) {
+      at += upToQuote.length() + 1;
+      return upToQuote;
+    }
     var out = new StringBuilder();
     for (char c = text.charAt(at++); c != '"'; c = text.charAt(at++)) {
       if (c != '\\') {

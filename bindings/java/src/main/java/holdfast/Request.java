@@ -42,6 +42,8 @@ final class Request {
   /** If set, receives the first successful response after the caller has given up. */
   Consumer<Answer> late;
 
+  private String text; // the body as JSON, once it has been needed
+
   Request(String method, String path, Map<String, ?> body, long ttlMs) {
     this.method = method;
     this.path = path;
@@ -66,14 +68,17 @@ final class Request {
   }
 
   String text() {
-    return method.equals("POST") ? Json.write(body) : "";
+    if (text == null) {
+      text = method.equals("POST") ? Json.write(body) : "";
+    }
+    return text;
   }
 
   /** This change as an entry of POST /v1/batch. */
   Map<String, ?> inBatch() {
     int slash = path.lastIndexOf('/');
-    return Map.of(
-        "session", path.substring(SESSION_PATH.length(), slash), path.substring(slash + 1), body);
+    return Map.of("session", path.substring(SESSION_PATH.length(), slash),
+        path.substring(slash + 1), new Json.Encoded(text()));
   }
 
   /** Returns the cell IDs of the request's sessions. A session ID begins with its cell's ID. */
