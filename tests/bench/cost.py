@@ -25,7 +25,7 @@ from report import grid
 # and the writes of state.db would get more than their share.
 SLOWDOWN = 50
 TIMEOUT_S = 300
-ROLES = ("leader", "follower")
+ACCESS_RULES = (["set", "admin", "", "admin"], ["set", "bench", "bench/", "use"], ["enable"])
 COUNTS = {"instructions": ",.0f", "systemCalls": ".2f", "bytesWritten": ",.0f"}
 
 Costs = dict[str, dict[str, float]]  # by role and count, for one operation
@@ -38,13 +38,22 @@ class Load:
     clients: int
     operations_each: int
     has_tls: bool = False
+    has_rules: bool = False
+    is_forwarded: bool = False  # its HTTP requests go to a follower
 
 
 PLAIN_LOADS = {"pairs-1": Load("pairs", 1, 500), "pairs-64": Load("pairs", 64, 100),
                "pairs-256": Load("pairs", 256, 40), "pairs-512": Load("pairs", 512, 20),
-               "renew-64": Load("renew", 64, 300), "http-64": Load("http", 64, 30)}
-COST_LOADS = PLAIN_LOADS | {f"{name}-tls": dataclasses.replace(load, has_tls=True)
-                            for name, load in PLAIN_LOADS.items()}
+               "renew-64": Load("renew", 64, 300), "http-64": Load("http", 64, 30),
+               "batch-64": Load("batch", 64, 30)}
+HTTP_WORKLOADS = ("http", "batch")
+TLS_LOADS = {f"{name}-tls": dataclasses.replace(load, has_tls=True)
+             for name, load in PLAIN_LOADS.items()}
+RULES_LOADS = {f"{name}-rules": dataclasses.replace(PLAIN_LOADS[name], has_tls=True, has_rules=True)
+               for name in ("pairs-64", "http-64", "batch-64")}
+FORWARDED_LOADS = {f"{name}-forwarded": dataclasses.replace(load, is_forwarded=True)
+                   for name, load in RULES_LOADS.items() if load.workload in HTTP_WORKLOADS}
+COST_LOADS = PLAIN_LOADS | TLS_LOADS | RULES_LOADS | FORWARDED_LOADS
 
 
 def run(*command: object, env: dict[str, str] | None = None) -> str:
@@ -111,10 +120,17 @@ def use_tls(cell: CellOfBuild) -> None:
                  **variables(ca.client("bench"))}
 
 
-def program_of(load: Load, cell: CellOfBuild, leader: int) -> list[object]:
-    if load.workload == "http":
+def nodes_by_role(load: Load, cell: CellOfBuild, leader: int) -> dict[str, list[Node]]:
+    followers = [node for node in cell.nodes.values() if node.id != leader]
+    forwarder = {"forwarder": [followers.pop()]} if load.is_forwarded else {}
+    return {"leader": [cell.nodes[leader]], **forwarder, "follower": followers}
+
+
+def program_of(load: Load, cell: CellOfBuild, roles: dict[str, list[Node]]) -> list[object]:
+    if load.workload in HTTP_WORKLOADS:
         script = pathlib.Path(__file__).with_name("counted_http.py")
-        return [sys.executable, script, cell.nodes[leader].address, str(load.clients)]
+        receiver = roles["forwarder" if load.is_forwarded else "leader"][0]
+        return [sys.executable, script, receiver.address, load.workload, str(load.clients)]
     return [binary("tests/bench/counted_load"), cell.endpoints, load.workload, str(load.clients)]
 
 
@@ -124,31 +140,38 @@ def count_load(cell: CellOfBuild, load: Load, counter: Counter) -> Costs:
         sockets = running.enter_context(tempfile.TemporaryDirectory())
         for i, node in cell.nodes.items():
             cell.start(i, args=["--listen", node.address, "--listen", f"unix:{sockets}/{i}"])
+
+        def lockctl(node: int, *words: str) -> None:
+            """Over TCP, the node's count would include a TLS handshake."""
+            run(cell.build.lockctl, "--endpoints", f"unix:{sockets}/{node}", "--timeout",
+                f"{TIMEOUT_S}s", *words, env=cell.env)
+
+        leader = cell.wait_leader(timeout=TIMEOUT_S)
+        if load.has_rules:
+            for words in ACCESS_RULES:
+                lockctl(leader, "acl", *words)
+        roles = nodes_by_role(load, cell, leader)
         clients = running.enter_context(subprocess.Popen(
-            program_of(load, cell, cell.wait_leader(timeout=TIMEOUT_S)),
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=cell.env))
+            program_of(load, cell, roles), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            text=True, env=cell.env))
         running.callback(clients.kill)
 
         def work(operations_each: int) -> None:
             print(operations_each, file=clients.stdin, flush=True)
             if not clients.stdout.readline():
                 raise RuntimeError("the load has failed")
-            # A node writes to state.db before it answers a query. TCP might add a TLS handshake.
             for i in cell.nodes:
-                run(cell.build.lockctl, "--endpoints", f"unix:{sockets}/{i}", "--timeout",
-                    f"{TIMEOUT_S}s", "sql", "SELECT 1", env=cell.env)
+                lockctl(i, "sql", "SELECT 1")  # a node writes to state.db before it answers a query
 
         work(2)  # warms up
-        leader = cell.leader()
         for i, node in cell.nodes.items():
             running.enter_context(counter(node, counts[i]))
         work(load.operations_each)
     if cell.leader() != leader:
         raise RuntimeError("the leader changed during the count")
     operations = load.clients * load.operations_each
-    groups = [counts.pop(leader)], list(counts.values())
-    return {role: {name: statistics.mean(each[name] for each in group) / operations
-                   for name in group[0]} for role, group in zip(ROLES, groups)}
+    return {role: {name: statistics.mean(counts[node.id][name] for node in nodes) / operations
+                   for name in counts[nodes[0].id]} for role, nodes in roles.items()}
 
 
 @contextlib.contextmanager
@@ -166,23 +189,22 @@ def fresh_cell(build: Build, load: Load, directory: pathlib.Path) -> Iterator[Ce
 
 
 def costs_of(build: Build, name: str, directory: pathlib.Path) -> Costs:
-    """Leaves the profiles of the leader and of one follower in the directory."""
+    """Leaves the profile of one node of each role in the directory."""
     load = COST_LOADS[name]
     with fresh_cell(build, load, directory / "cell") as cell:
         in_kernel = count_load(cell, load, count_in_kernel)
     with fresh_cell(build, load, directory / "cell") as cell:
         use_callgrind(cell)
         instructions = count_load(cell, load, count_instructions)
-        for node in cell.nodes.values():
-            role = "leader" if node.id == cell.leader() else "follower"
-            profile_of(node).replace(directory / f"{build.title}.{name}.{role}")
-    return {role: instructions[role] | in_kernel[role] for role in ROLES}
+        for role, nodes in nodes_by_role(load, cell, cell.leader()).items():
+            profile_of(nodes[0]).replace(directory / f"{build.title}.{name}.{role}")
+    return {role: instructions[role] | in_kernel[role] for role in instructions}
 
 
 def cost_table(costs: dict[str, dict[str, Costs]], output: str) -> list[str]:
     lines = [["row", "node", "instructions", "system calls", "bytes written", "build"]]
     for name, builds in costs.items():
-        for role in ROLES:
+        for role in next(iter(builds.values())):
             for title, of_build in builds.items():
                 figures = (format(of_build[role][count], form).replace(",", " ")
                            if count in of_build[role] else "-" for count, form in COUNTS.items())
@@ -202,7 +224,9 @@ def measure_cost(directory: pathlib.Path, names: Sequence[str], against: pathlib
         print(json.dumps(costs, indent=2))
     else:
         print(*cost_table(costs, output), "",
-              "For one pair or one renewal. A follower's figure is the mean of the two.",
+              "For one pair or one renewal. A follower's figure is the mean of the two,",
+              "unless one is the forwarder, which receives the requests of a -forwarded row.",
+              "A -rules row has mTLS and access rules.",
               "Instructions are those outside the kernel, and bytes are those written to files.",
               "Counting system calls needs root.",
               f"callgrind_annotate reads the profiles in {directory}.", sep="\n")

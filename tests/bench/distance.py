@@ -24,7 +24,8 @@ from report import grid
 HERE = pathlib.Path(__file__).parent
 ROUND_TRIP_S = 0.08
 # What each step is, and the most round trips that it may take without TLS. The steps of the
-# HTTP_CLIENTS must also keep to that with TLS and rules, and in either order of the endpoints.
+# HTTP_CLIENTS, and the pairs over HTTP, must also keep to that with TLS and rules, and in either
+# order of the endpoints.
 STEPS = {"run": ("lockctl run x -- true; etcdctl lock x true", 7),
          "put": ("lockctl key put; etcdctl put", 4),
          "get": ("lockctl key get; etcdctl get", 4),
@@ -133,7 +134,7 @@ def measure_distance(directory: pathlib.Path, against: pathlib.Path | None, outp
         trips[column.title] = count_trips(column, directory)
     own_trips = [trips[column.title] for column in columns if column.build == own]
     is_met = {step: all(round(each[step]) <= aim for each in
-                        (own_trips if step.split("-")[0] in HTTP_CLIENTS else own_trips[:1]))
+                        (own_trips if step.startswith((*HTTP_CLIENTS, "http-")) else own_trips[:1]))
               for step, (_, aim) in STEPS.items()}
     if output == "json":
         print(json.dumps({"trips": trips, "met": is_met, "versions": versions}, indent=2))
