@@ -84,6 +84,18 @@ class TreeBuilder {
   size_t values_ = 0;
 };
 
+// Returns the steps from `from` to `wanted`, such as .locks[0].name, or nullopt if there are none.
+std::optional<std::string> path_between(const JsonValue& from, const JsonValue& wanted) {
+  if (&from == &wanted) return "";
+  for (size_t i = 0; i < from.items.size(); ++i) {
+    const std::optional<std::string> rest = path_between(from.items[i], wanted);
+    if (!rest) continue;
+    if (from.kind == JsonKind::kObject) return "." + from.items[i].name + *rest;
+    return "[" + std::to_string(i) + "]" + *rest;
+  }
+  return std::nullopt;
+}
+
 std::string quoted_name(std::string_view name) {
   constexpr size_t kMostBytes = 64;
   return json_string(name.substr(0, kMostBytes));
@@ -141,9 +153,7 @@ std::vector<JsonPlace> JsonPlace::items() const {
   if (!is(JsonKind::kArray)) must_be("an array");
   std::vector<JsonPlace> all;
   all.reserve(value_->items.size());
-  for (const JsonValue& item : value_->items) {
-    all.push_back(inner(item, "[" + std::to_string(all.size()) + "]"));
-  }
+  for (const JsonValue& item : value_->items) all.push_back(inner(item));
   return all;
 }
 
@@ -169,13 +179,13 @@ void JsonPlace::allow_fields(std::initializer_list<std::string_view> names) cons
 std::optional<JsonPlace> JsonPlace::field(std::string_view name) const {
   const auto found = std::ranges::find(value_->items, name, &JsonValue::name);
   if (found == value_->items.end() || found->kind == JsonKind::kNull) return std::nullopt;
-  return inner(*found, (path_.empty() ? "" : ".") + found->name);
+  return inner(*found);
 }
 
 JsonPlace JsonPlace::required(std::string_view name) const {
   std::optional<JsonPlace> found = field(name);
   if (!found) throw JsonError(subject() + " lacks the field " + quoted_name(name));
-  return std::move(*found);
+  return *found;
 }
 
 void JsonPlace::must_be(const std::string& wanted) const {
@@ -186,14 +196,16 @@ void JsonPlace::refuse(const std::string& why) const {
   throw JsonError(subject() + ": " + why);
 }
 
-JsonPlace JsonPlace::inner(const JsonValue& value, const std::string& step) const {
-  JsonPlace place(value, what_);
-  place.path_ = path_ + step;
+JsonPlace JsonPlace::inner(const JsonValue& value) const {
+  JsonPlace place = *this;
+  place.value_ = &value;
   return place;
 }
 
 std::string JsonPlace::subject() const {
-  return path_.empty() ? what_ : what_ + ("'s " + path_);
+  std::string path = path_between(*root_, *value_).value_or("");
+  if (path.starts_with('.')) path.erase(0, 1);
+  return path.empty() ? what_ : what_ + ("'s " + path);
 }
 
 }  // namespace holdfast::rpc

@@ -32,12 +32,12 @@ struct JsonValue {
 // `what` names the input in errors, such as "the body". Skips a byte order mark. Throws JsonError.
 JsonValue parse_json(std::string_view text, const std::string& what);
 
-// A reference into a JsonValue, with its path for error messages, such as locks[0].name. The
-// accessors throw JsonError if the value has the wrong type.
+// A reference into a JsonValue. The accessors throw JsonError if the value has the wrong type, and
+// only then compute its path, such as locks[0].name.
 class JsonPlace {
  public:
   // Error messages begin with `what`, such as "the body".
-  JsonPlace(const JsonValue& root, const char* what) : value_(&root), what_(what) {}
+  JsonPlace(const JsonValue& root, const char* what) : value_(&root), root_(&root), what_(what) {}
 
   bool is(JsonValue::Kind kind) const { return value_->kind == kind; }
   bool flag() const;
@@ -60,12 +60,12 @@ class JsonPlace {
   [[noreturn]] void refuse(const std::string& why) const;
 
  private:
-  JsonPlace inner(const JsonValue& value, const std::string& step) const;
+  JsonPlace inner(const JsonValue& value) const;
   std::string subject() const;
 
   const JsonValue* value_;
+  const JsonValue* root_;
   const char* what_;
-  std::string path_;
 };
 
 }  // namespace holdfast::rpc
