@@ -208,6 +208,35 @@ interface Cell {
       -> (locks :List(LockInfo), more :Bool, error :Cmd.Error);
   # As `locks`, but only those with waiters, the longest wait first. Pages: go on from the last
   # name. If nobody waits for that lock any more, the list begins anew.
+
+  sessions @21 (calls :List(SessionCall), waitMs :UInt32, partialAfterMs :UInt32, lowPriority :Bool)
+      -> (results :List(SessionResult));
+  # For a node that forwards HTTP requests. For each of up to 128 calls, the leader renews the
+  # lease, executes the command, and then lists the lease's holds. Each call has its own result.
+  # `waitMs` (its limit: 60 s): how long an acquire that is in a lock's queue waits for its grant.
+  # `partialAfterMs`, if not 0: from then on, one finished call is enough for a response.
+  # `lowPriority`: as in `lease`. Throws `overloaded` if the connection's pending calls are too
+  # large in total. Nodes before 0.9.0 throw `unimplemented`.
+}
+
+struct SessionCall {
+  client @0 :UInt64;
+  lease @1 :UInt64;
+  command @2 :Cmd.Command;      # its acquire, release, cancelWait or txn; null: only renew
+}
+
+struct SessionResult {
+  union {
+    unfinished @0 :Void;        # the outcome is unknown: send the call again
+    refusal @1 :Cmd.Error;      # the lease wasn't renewed, or its holds can't be listed
+    leftOut @2 :Void;           # the results before it are too large; the outcome is unknown
+    renewed :group {
+      answer @3 :Cmd.Answer;    # null: there is no command, or it is still queued
+      ttlMs @4 :UInt64;         # this and the holds are unset if the answer is an error
+      holds @5 :List(LeaseInfo.Hold);  # may be truncated, but has the answer's live grants
+      holdCount @6 :UInt64;
+    }
+  }
 }
 
 struct Ticket {

@@ -30,6 +30,15 @@ constexpr size_t kSpareToldBytes = base::kMaxPendingBytes / 4;
 // has more is hung up on.
 constexpr size_t kMaxOpenCalls = 16'384;
 
+// Session calls: how many one list may have, and how long a queued acquire may wait.
+constexpr size_t kMaxSessionCalls = 128;
+constexpr int64_t kMaxSessionWaitMs = 60'000;
+// Once the results of one list reach either size, further results are left out.
+constexpr size_t kMaxSessionResultBytes = 1024 * 1024;
+constexpr size_t kMaxSessionResultHolds = 8192;
+// Large responses of commands that one connection's lists keep until they have finished.
+constexpr size_t kMaxKeptAnswerBytes = 4 * 1024 * 1024;
+
 // Bytes read ahead of what was asked for, and read at once.
 constexpr size_t kReadAheadBytes = 64 * 1024;
 // Below this many queued bytes a write counts as done at once; above it, when they have gone.
@@ -102,5 +111,7 @@ static_assert(kMaxStrangerFrameBytes < kMaxPeerFrameBytes);
 static_assert(kMaxPeerFrameBytes <= kMaxQueuedBytes, "one message must fit the queue");
 static_assert(kMaxPeerFrameBytes <= kMaxQueuedDeliveryBytes);
 static_assert(kMaxUnreadAnswerBytes < kMaxQueuedBytes);
+// The last result of a list has a page of holds, and a response that is smaller than a page.
+static_assert(kMaxSessionResultBytes + 2 * base::kMaxMessageBytes < base::kMaxPeerMessageBytes);
 
 }  // namespace holdfast::rpc

@@ -74,6 +74,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   uint64_t ask_record(store::StateQuestion question,
                       std::function<void(store::StateAnswer&&)> answered) override;
   void forget_record(uint64_t name) override { questions_->forget(name); }
+  kj::Timer& timer() override { return loop_.timer(); }
   EventPolls& event_polls() override { return event_polls_; }
   std::variant<base::Slot, base::Error> propose_barrier() override;
   void verify() override;

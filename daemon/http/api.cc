@@ -132,8 +132,11 @@ Answer naming_leader(const CellView& view, Answer answer) {
 
 kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
                              const std::shared_ptr<rpc::ConnectionHandle>& connection) {
-  const auto lane = std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{connection});
-  const auto respond = [this, lane](Request request) { return answer(lane, std::move(request)); };
+  const auto state = std::make_shared<const ConnectionState>(
+      ConnectionState{service_.connect(connection->proof()),
+                      std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{connection}),
+                      AnswerQueue::urgent_lane(connection)});
+  const auto respond = [this, state](Request request) { return answer(state, std::move(request)); };
   const auto must_end = [connection] { return is_near_expiry(connection->proof()); };
   const auto cell = [this] { return service_.view().cell; };
   return serve_connection(
@@ -142,10 +145,11 @@ kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
 }
 
 // Runs for every request, because a ban also applies to connections that are already open.
-std::optional<Answer> Api::refuse_caller(const rpc::ConnectionHandle& connection,
+std::optional<Answer> Api::refuse_caller(const ConnectionState& state,
                                          const Request& request) const {
+  const rpc::ConnectionHandle& connection = *state.lane->connection;
   try {
-    service_.check_entry(connection);
+    service_.check_entry(connection, *state.client);
   } catch (const kj::Exception& refused) {
     Answer refusal = error_answer(
         rpc::read_refused_entry(refused).value_or(unavailable(refused.getDescription().cStr())));
@@ -158,15 +162,16 @@ std::optional<Answer> Api::refuse_caller(const rpc::ConnectionHandle& connection
   return refuse_origin(request);
 }
 
-kj::Promise<Answer> Api::answer(const std::shared_ptr<AnswerQueue::Lane>& lane, Request request) {
-  if (auto refusal = refuse_caller(*lane->connection, request)) return std::move(*refusal);
+kj::Promise<Answer> Api::answer(const std::shared_ptr<const ConnectionState>& state,
+                                Request request) {
+  if (auto refusal = refuse_caller(*state, request)) return std::move(*refusal);
   const Route* route = route_of(request.path);
   if (auto refusal = refuse_route(route, request)) {
     return naming_leader(service_.view(), std::move(*refusal));
   }
   // Even a small batch starts the work of dozens of requests, so it always uses AnswerQueue.
   const size_t bytes = route->handler == post_batch ? kMaxBatchBodyBytes : request.body.size();
-  auto exchange = kj::heap<Exchange>(timer_, service_, upstreams_, lane, std::move(request));
+  auto exchange = kj::heap<Exchange>(timer_, service_, upstreams_, state, std::move(request));
   if (route->handler == post_renewals) exchange->make_urgent();  // before its body is parsed
   auto outcome =
       exchange->in_turn(bytes, [route, &called = *exchange] { return run_route(*route, called); });

@@ -1,7 +1,8 @@
 // The HTTP API (docs/http.md): its routes, and the checks that run before a request is routed.
 //
-// The API translates requests into calls on the capabilities that RPC clients use. It therefore
-// never accesses Node, and its only permission check is ClientService::check_entry().
+// The API translates requests into session calls, and into calls on the capabilities that RPC
+// clients use. It therefore never accesses Node, and its only permission check is
+// ClientService::check_entry().
 #pragma once
 
 #include <kj/async.h>
@@ -11,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "daemon/http/exchange.h"
 #include "daemon/http/upstream_connections.h"
 #include "daemon/services/client_service.h"
 
@@ -27,9 +29,8 @@ class Api {
                           const std::shared_ptr<rpc::ConnectionHandle>& connection);
 
  private:
-  std::optional<Answer> refuse_caller(const rpc::ConnectionHandle& connection,
-                                      const Request& request) const;
-  kj::Promise<Answer> answer(const std::shared_ptr<AnswerQueue::Lane>& lane, Request request);
+  std::optional<Answer> refuse_caller(const ConnectionState& state, const Request& request) const;
+  kj::Promise<Answer> answer(const std::shared_ptr<const ConnectionState>& state, Request request);
 
   kj::Timer& timer_;
   ClientService& service_;

@@ -14,8 +14,18 @@ constexpr size_t kFewBytes = 4096;
 
 }  // namespace
 
+bool needs_retry(const base::Error& error) {
+  return error.code == base::ErrorCode::kNotLeader || error.code == base::ErrorCode::kUnavailable;
+}
+
 kj::Promise<Outcome> Exchange::ask(Whom whom, int64_t wait_ms,
                                    UpstreamConnections::Attempt attempt) {
+  return retry(whom, wait_ms, [this, attempt = std::move(attempt)](base::NodeId member) {
+    return ask_once(member, attempt);
+  });
+}
+
+kj::Promise<Outcome> Exchange::retry(Whom whom, int64_t wait_ms, MemberAttempt attempt) {
   attempt_ = std::move(attempt);
   auto too_late = timer_.afterDelay(wait_ms * kj::MILLISECONDS + kRetryFor);
   return repeat(whom, kFirstPause).exclusiveJoin(too_late.then([this] {
@@ -27,14 +37,11 @@ kj::Promise<Outcome> Exchange::repeat(Whom whom, kj::Duration pause) {
   const CellView view = service_.view();
   const base::NodeId member = whom == Whom::kLeader ? view.leader : view.self;
   kj::Promise<Outcome> tried =
-      member ? ask_once(member, attempt_) : kj::Promise<Outcome>(unavailable("no leader is known"));
+      member ? attempt_(member) : kj::Promise<Outcome>(unavailable("no leader is known"));
   return tried.then(
       [this, whom, pause, began = timer_.now()](Outcome&& outcome) -> kj::Promise<Outcome> {
         const auto* error = std::get_if<base::Error>(&outcome);
-        if (error == nullptr || (error->code != base::ErrorCode::kNotLeader &&
-                                 error->code != base::ErrorCode::kUnavailable)) {
-          return kj::mv(outcome);
-        }
+        if (error == nullptr || !needs_retry(*error)) return kj::mv(outcome);
         last_failure_ = error->message;
         // An attempt that was pending for longer than kRetryFor must have reached a leader. Its
         // failure therefore begins a new outage, which gets a full retry period.
@@ -47,7 +54,7 @@ kj::Promise<Outcome> Exchange::repeat(Whom whom, kj::Duration pause) {
 }
 
 base::Error Exchange::give_up() const {
-  return unavailable(last_failure_ +
+  return unavailable(last_failure_.value_or(kNoResponseInTime) +
                      "; the outcome is unknown: send the same request again, to any node");
 }
 
@@ -60,7 +67,7 @@ kj::Promise<Outcome> Exchange::in_turn(size_t bytes, kj::Function<kj::Promise<Ou
   };
   auto turn =
       kj::heap<Turn>(Turn{kj::mv(work), kj::newPromiseAndFulfiller<kj::Promise<Outcome>>()});
-  turn->ticket = service_.answers().add(lane_, [&turn = *turn] {
+  turn->ticket = service_.answers().add(lane(), [&turn = *turn] {
     turn.done.fulfiller->fulfill(kj::evalNow([&turn] { return turn.work(); }));
     return size_t{0};  // no size accounting: a connection has only one response at a time
   });

@@ -5,6 +5,7 @@
 #include <kj/function.h>
 #include <kj/timer.h>
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -17,49 +18,61 @@ namespace holdfast::daemon::http {
 
 // How long a node retries a call that reaches no leader. The client should then try another node.
 constexpr int64_t kRetryForMs = 3'000;
+constexpr const char* kNoResponseInTime = "the cell didn't answer in time";
+
+// Whether Exchange retries an attempt that has failed with this error.
+bool needs_retry(const base::Error& error);
+
+// What the requests of one HTTP connection share.
+struct ConnectionState {
+  std::shared_ptr<ClientConnection> client;
+  std::shared_ptr<AnswerQueue::Lane> lane, urgent_lane;
+};
 
 // An Exchange must outlive the promise that its handler returns.
 class Exchange {
  public:
   enum class Whom : uint8_t { kLeader, kThisNode };
+  using MemberAttempt = std::function<kj::Promise<Outcome>(base::NodeId member)>;
 
   Exchange(kj::Timer& timer, ClientService& service, UpstreamConnections& upstreams,
-           std::shared_ptr<AnswerQueue::Lane> lane, Request request)
+           std::shared_ptr<const ConnectionState> connection, Request request)
       : timer_(timer),
         service_(service),
         upstreams_(upstreams),
-        lane_(std::move(lane)),
-        request_(std::move(request)),
-        bytes_(request_.body.size()) {}
-  // Creates the Exchange for one change of a batch, of about `bytes` bytes. Its request() is empty.
-  Exchange(const Exchange& batch, size_t bytes)
-      : timer_(batch.timer_),
-        service_(batch.service_),
-        upstreams_(batch.upstreams_),
-        lane_(batch.lane_),
-        bytes_(bytes) {}
+        connection_(std::move(connection)),
+        request_(std::move(request)) {}
 
   const Request& request() const { return request_; }
-  size_t bytes() const { return bytes_; }  // the size of the body, or of the batched change
-  const std::string& peer() const { return lane_->connection->peer(); }
+  size_t bytes() const { return request_.body.size(); }
+  const std::string& peer() const { return lane()->connection->peer(); }
   const ClientService& service() const { return service_; }
+  ClientConnection& client() { return *connection_->client; }
   kj::Timer& timer() { return timer_; }
 
-  // Runs `attempt`, which must be idempotent: it is retried on `notLeader` and `unavailable`.
-  // `wait_ms` extends the timeout for an attempt that blocks on purpose. Call once per exchange.
+  // Runs `attempt`, which must be idempotent, until its outcome needs no retry. `wait_ms` extends
+  // the timeout for an attempt that blocks on purpose. Call this or ask() once per exchange.
+  kj::Promise<Outcome> retry(Whom whom, int64_t wait_ms, MemberAttempt attempt);
+  // Like retry(), for an attempt that makes RPC calls.
   kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, UpstreamConnections::Attempt attempt);
   // Runs `attempt` without retries. See UpstreamConnections::call().
   kj::Promise<Outcome> ask_once(base::NodeId member, const UpstreamConnections::Attempt& attempt) {
-    const size_t bytes = bytes_ + further_calls_ * kBytesPerCall;
-    return upstreams_.call(*lane_->connection, member, bytes, attempt);
+    return ask_once(member, bytes() + further_calls_ * kBytesPerCall, attempt);
+  }
+  kj::Promise<Outcome> ask_once(base::NodeId member, size_t call_bytes,
+                                const UpstreamConnections::Attempt& attempt) {
+    return upstreams_.call(*lane()->connection, member, call_bytes, attempt);
   }
   // Declares that an attempt may have `count` additional calls pending at once.
   void expect_calls(size_t count) { further_calls_ = count; }
 
   // Runs `work`, which processes `bytes` bytes: at once if that is small, or else via AnswerQueue.
   kj::Promise<Outcome> in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work);
-  // Gives later in_turn() work priority over ordinary reads, such as other callers' lists.
-  void make_urgent() { lane_ = AnswerQueue::urgent_lane(lane_->connection); }
+  // Gives later work in lane() priority over ordinary reads, such as other callers' lists.
+  void make_urgent() { is_urgent_ = true; }
+  const std::shared_ptr<AnswerQueue::Lane>& lane() const {
+    return is_urgent_ ? connection_->urgent_lane : connection_->lane;
+  }
 
  private:
   kj::Promise<Outcome> repeat(Whom whom, kj::Duration pause);
@@ -68,13 +81,13 @@ class Exchange {
   kj::Timer& timer_;
   ClientService& service_;
   UpstreamConnections& upstreams_;
-  std::shared_ptr<AnswerQueue::Lane> lane_;
-  const Request request_ = {};
-  const size_t bytes_;
-  UpstreamConnections::Attempt attempt_;
+  const std::shared_ptr<const ConnectionState> connection_;
+  const Request request_;
+  bool is_urgent_ = false;
+  MemberAttempt attempt_;
   size_t further_calls_ = 0;
   std::optional<kj::TimePoint> failing_since_;
-  std::string last_failure_ = "the cell didn't answer in time";
+  std::optional<std::string> last_failure_;
 };
 
 // The handler of a route. Throws rpc::JsonError or BadQuery if the request is invalid.

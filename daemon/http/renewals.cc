@@ -9,11 +9,11 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/http/session_answers.h"
 #include "daemon/http/sessions.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/refusal.h"
 #include "rpc/limits.h"
-#include "rpc/results/from_wire.h"
 #include "rpc/results/to_json.h"
 #include "rpc/wire/convert.h"
 
@@ -134,7 +134,7 @@ class Renewals {
       if (!entry.is_renewed) continue;
       holds += entry.hold_count;
       group.push_back(&entry);
-      reads.add(read_own_lease(cell_, entry.id));
+      reads.add(read_own_lease(cell_, entry.id.lease));
     }
     if (group.empty()) return Outcome(written());
     return kj::joinPromises(reads.releaseAsArray())
@@ -154,7 +154,7 @@ class Renewals {
       entry.result = error_result(rpc::read_error(read.getError()));
     } else {
       rpc::JsonWriter out;
-      write_renewal(out.begin_object(), entry.id, rpc::lease_info(read.getLease()));
+      write_renewal(out.begin_object(), entry.id, read_lease_holds(read.getLease()));
       entry.result = out.end_object().take();
     }
     result_bytes_ += entry.result.size();

@@ -125,8 +125,7 @@ std::shared_ptr<UpstreamConnections::Upstream> UpstreamConnections::find_or_open
   }
   auto upstream = std::make_shared<Upstream>();
   upstream->member = member;
-  upstream->cell.is_local = member == service_.view().self;
-  if (!upstream->cell.is_local) {
+  if (member != service_.view().self) {
     upstream->place = connection.take_lasting_place();
     if (upstream->place == nullptr) return nullptr;
   }

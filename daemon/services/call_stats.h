@@ -46,6 +46,7 @@ class CallStats {
     base::Instant since;
   };
   Waiting begin() const { return {dispatched_, now_}; }
+  Waiting begin(base::Histogram& method) const { return {&method, now_}; }
   void answered(const Waiting& call) {
     if (call.method == nullptr) return;
     call.method->add(static_cast<uint64_t>((now_ - call.since).ns) / 1000);

@@ -26,6 +26,10 @@ ClientConnection::~ClientConnection() {
   if (*access_alive) access.disconnected(via);
 }
 
+base::Principal principal_of(const ClientConnection& connection) {
+  return connection.caller->principal(connection.access.node().table().rules());
+}
+
 namespace {
 
 namespace codec = locks::codec;
@@ -43,10 +47,6 @@ struct Scope {
   base::LeaseId lease;  // set only for a Lease capability
   locks::Refusal refusal;
 };
-
-base::Principal principal_of(const ClientConnection& connection) {
-  return connection.caller->principal(connection.access.node().table().rules());
-}
 
 locks::Refusal refusal_in(const locks::Answer& answer) {
   const auto* error = std::get_if<base::Error>(&answer);

@@ -31,7 +31,11 @@ struct ClientConnection {
   size_t leases = 0;
   size_t statuses = 0;  // calls that wait in the StatusQueue
   bool has_renewed = false;
+  size_t session_call_bytes = 0;  // of the pending calls of Cell.sessions
+  size_t kept_answer_bytes = 0;   // of the large responses that session calls keep
 };
+
+base::Principal principal_of(const ClientConnection& connection);
 
 // Adds what only the daemon knows, such as the caller's identity, or rejects the command.
 locks::Refusal complete(const ClientConnection& connection, locks::Command& command);

@@ -81,20 +81,26 @@ void fill_row(const node::Node& node, const LockRow& row, wire::LockInfo::Builde
   to.setWaiterCount(row.lock.waiter_count);
 }
 
-struct LeaseRow {
-  locks::LeaseInfo lease;
-  int64_t remaining_ms;
-};
-std::optional<LeaseRow> lease_row(const node::Node& node, const Reader& reader, base::LeaseId id) {
+std::optional<locks::LeaseInfo> visible_lease(const node::Node& node, const Reader& reader,
+                                              base::LeaseId id) {
   auto lease = node.table().describe_lease(id, base::kMaxMessageBytes);
   if (!lease) return std::nullopt;
   if (!reader.rights().is_owner(*lease->owner)) {  // it has no name: anybody may ask by its id
     lease->hold_count -= std::erase_if(
         lease->holds, [&](const auto& hold) { return !reader.rights().may_read(hold.first); });
   }
-  LeaseRow row{std::move(*lease), node.remaining_ms(id, rpc::boottime_now()).value_or(0)};
-  cut_to_fit(row.lease);
-  return row;
+  cut_to_fit(*lease);
+  return lease;
+}
+
+struct LeaseRow {
+  locks::LeaseInfo lease;
+  int64_t remaining_ms;
+};
+std::optional<LeaseRow> lease_row(const node::Node& node, const Reader& reader, base::LeaseId id) {
+  auto lease = visible_lease(node, reader, id);
+  if (!lease) return std::nullopt;
+  return LeaseRow{std::move(*lease), node.remaining_ms(id, rpc::boottime_now()).value_or(0)};
 }
 // The state doesn't have the cell time at which a lease was opened, but that of what it holds.
 void fill_row(const node::Node& node, const LeaseRow& row, wire::LeaseInfo::Builder to) {
@@ -192,6 +198,15 @@ void show_lease(const node::Node& node, const Reader& reader, base::LeaseId id,
   if (node.table().holds_of(id) > kFewHolds) return;
   if (reader.rights().refuse_banned() || refuse_lease(node, reader, id)) return;
   if (const auto row = lease_row(node, reader, id)) fill_row(node, *row, to.initLease());
+}
+
+Refusal fill_holds(const node::Node& node, const Reader& reader, base::LeaseId id, LeaseHolds& to) {
+  if (auto refusal = reader.rights().refuse_banned()) return refusal;
+  if (auto refusal = refuse_lease(node, reader, id)) return refusal;
+  auto lease = visible_lease(node, reader, id);
+  if (!lease) return no_such_lease(id);
+  to = {lease->ttl_ms, std::move(lease->holds), lease->hold_count};
+  return std::nullopt;
 }
 
 Refusal fill_leases(const node::Node& node, const Reader& reader,

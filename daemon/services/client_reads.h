@@ -2,6 +2,7 @@
 #pragma once
 
 #include "daemon/services/client_service.h"
+#include "daemon/services/lease_holds.h"
 #include "daemon/services/reader.h"
 #include "rpc/holdfast.capnp.h"
 
@@ -30,6 +31,9 @@ constexpr uint32_t kFewHolds = 16;
 // Adds the lease to the results of a command, if it has few holds and the caller may see it.
 void show_lease(const node::Node& node, const Reader& reader, base::LeaseId id,
                 wire::ClientRecord::CommandResults::Builder to);
+// The part of a stale Cell.lease that a session call needs.
+locks::Refusal fill_holds(const node::Node& node, const Reader& reader, base::LeaseId id,
+                          LeaseHolds& to);
 
 // By so much at most the node's state lags behind the cell's.
 uint64_t state_age_ms(const node::Node& node);

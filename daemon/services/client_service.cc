@@ -15,6 +15,7 @@
 #include "daemon/services/reader.h"
 #include "daemon/services/record_calls.h"
 #include "daemon/services/relay.h"
+#include "daemon/services/session_rpc.h"
 #include "daemon/services/timed.h"
 #include "daemon/services/told_commands.h"
 #include "daemon/services/waiting_call.h"
@@ -56,6 +57,11 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     check_room(access_, *lane_->connection);
     return answer_attach(connection_, context);
   }
+  kj::Promise<void> sessions(SessionsContext context) override {
+    check_room(access_, *lane_->connection);
+    const bool is_low_priority = context.getParams().getLowPriority();
+    return answer_sessions(connection_, is_low_priority ? lane_ : urgent_lane_, context);
+  }
   kj::Promise<void> renew(RenewContext context) override {
     return answer_renew(*connection_, context);
   }
@@ -70,7 +76,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     return read(context, fill_waits, by_leader(context));
   }
   kj::Promise<void> lease(LeaseContext context) override {
-    // Every renewal over HTTP ends with this read. It must not wait behind others' lists.
+    // Renewals over HTTP may end with this read. It must not wait behind others' lists.
     const auto asked = context.getParams();
     if (!asked.getStale()) return read(context, fill_lease, by_leader(context));
     if (access_.node().table().holds_of({asked.getId()}) > kFewHolds) {
@@ -308,19 +314,20 @@ capnp::Capability::Client ClientService::bootstrap(
   return kj::heap<HoldfastServer>(state_->access, state_->identity, std::move(connection));
 }
 
-void ClientService::check_entry(const rpc::ConnectionHandle& connection) const {
+std::shared_ptr<ClientConnection> ClientService::connect(const rpc::Proof& proof) {
+  return std::make_shared<ClientConnection>(state_->access, std::make_shared<Caller>(proof));
+}
+
+void ClientService::check_entry(const rpc::ConnectionHandle& connection,
+                                const ClientConnection& client) const {
   check_room(state_->access, connection);
-  daemon::check_entry(state_->access, Caller(connection.proof()));
+  daemon::check_entry(state_->access, *client.caller);
 }
 
 CellView ClientService::view() const {
   const paxos::Replica& replica = state_->access.node().replica();
   const base::Config& config = replica.config();
-  return {config.cell.value,
-          state_->identity.id,
-          replica.leader(),
-          state_->access.rules_enabled(),
-          state_->access.node().takes_early_acquires(),
+  return {config.cell.value, state_->identity.id, replica.leader(),
           config.members.empty() ? state_->identity.cluster : config.members};
 }
 

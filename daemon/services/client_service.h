@@ -15,6 +15,8 @@
 
 namespace holdfast::daemon {
 
+struct ClientConnection;
+
 // Who this node says that it is, in `status`.
 struct Identity {
   base::NodeId id;
@@ -28,8 +30,6 @@ struct CellView {
   uint64_t cell = 0;  // 0: the node belongs to none yet
   base::NodeId self;
   base::NodeId leader;  // none: unknown
-  bool has_rules = false;
-  bool takes_early_acquires = false;  // as the active leader (A8)
   const std::vector<base::Member>& members;
 };
 
@@ -45,8 +45,10 @@ class ClientService {
   capnp::Capability::Client bootstrap(std::shared_ptr<rpc::ConnectionHandle> connection);
 
   // -- for HTTP, whose connections share capabilities and must find the leader --------------------
+  // The state that run_session_calls() needs of a connection with this identity.
+  std::shared_ptr<ClientConnection> connect(const rpc::Proof& proof);
   // Throws as Holdfast.enter does.
-  void check_entry(const rpc::ConnectionHandle& connection) const;
+  void check_entry(const rpc::ConnectionHandle& connection, const ClientConnection& client) const;
   CellView view() const;
   // By so much this node's state may lag behind the cell's.
   uint64_t state_age_ms() const;

@@ -13,6 +13,9 @@ daemon_sources += files(
   'record_calls.cc',
   'relay.cc',
   'relay_timeouts.cc',
+  'running_call.cc',
+  'session_calls.cc',
+  'session_rpc.cc',
   'status_queue.cc',
   'told_commands.cc',
 )

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kj/async.h>
+#include <kj/timer.h>
 
 #include <cstdint>
 #include <functional>
@@ -73,6 +74,8 @@ class NodeAccess : public NodeView {
   // Whether all this is still there: calls may outlive it, until their connections' tasks are ended
   // with the loop.
   const std::shared_ptr<const bool>& alive() const { return alive_; }
+
+  virtual kj::Timer& timer() = 0;
 
   // Node::propose_barrier().
   virtual std::variant<base::Slot, base::Error> propose_barrier() = 0;

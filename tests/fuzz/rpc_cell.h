@@ -5,6 +5,7 @@
 #pragma once
 
 #include <fcntl.h>
+#include <kj/timer.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -63,8 +64,14 @@ class LeadingNode final : public daemon::NodeAccess {
   }
   void pass_ms(int64_t ms) {
     now_ = now_ + base::Duration::from_ms(ms);
+    timer_.advanceTo(timer_.now() + ms * kj::MILLISECONDS);
     node_.on_tick(now_, fx_);
     finish_turn();
+  }
+  // Node 2 reports a higher ballot. The node leads again after a few ticks.
+  void depose() {
+    const base::Ballot own = node_.replica().ballot();
+    node_.on_message({2}, paxos::Reject{own, {own.round + 1, {3}}}, now_, fx_);
   }
   // Returns whether anybody was answered.
   bool finish_turn() {
@@ -77,7 +84,9 @@ class LeadingNode final : public daemon::NodeAccess {
       if (ended_) break;
       store(fx);
       for (paxos::Outgoing& out : fx.paxos.messages) agree(out);
-      answered |= answer_all(fx.replies) | answer_all(fx.renewals) | answer_all(fx.reads);
+      answered |= answer_all(fx.replies);
+      answered |= tell_queued(fx.queued);
+      answered |= answer_all(fx.renewals) | answer_all(fx.reads);
       fed_ = !fx.paxos.messages.empty() || !fx.paxos.writes.empty() || !fx.paxos.reads.empty();
     } while (fed_);
     if (!ended_) answered |= event_polls_.look(node_.table(), now_);
@@ -115,6 +124,7 @@ class LeadingNode final : public daemon::NodeAccess {
     return 0;
   }
   void forget_record(uint64_t) override {}
+  kj::Timer& timer() override { return timer_; }
   daemon::EventPolls& event_polls() override { return event_polls_; }
   std::variant<base::Slot, base::Error> propose_barrier() override {
     return node_.propose_barrier(now_, fx_);
@@ -200,7 +210,15 @@ class LeadingNode final : public daemon::NodeAccess {
     return !replies.empty();
   }
 
+  bool tell_queued(const std::vector<node::ClientRef>& queued) {
+    for (const node::ClientRef ref : queued) {
+      if (daemon::Call* call = calls_.find(ref)) call->on_queued();
+    }
+    return !queued.empty();
+  }
+
   base::Instant now_{1'000'000'000};
+  kj::TimerImpl timer_{kj::origin<kj::TimePoint>()};
   daemon::CallTable calls_;
   daemon::EventPolls event_polls_;
   node::Node node_;

@@ -3,6 +3,7 @@
 Releases before the previous one need ./dev test --long releases_test.py
 """
 
+import concurrent.futures
 import json
 import os
 import re
@@ -11,12 +12,14 @@ import subprocess
 import pytest
 
 from cell import ROOT, Cell, binary, wait_for
+from http_api import Api, acquiring
 from load import Load
 from released import LEVELS, PREVIOUS, build_of
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 from upgrades import install, levels
 
 NEWER = "daemon/holdfastd"
+FIRST_HTTP_LEVEL = 5
 
 PROGRAM = """
 import sys, holdfast
@@ -170,3 +173,49 @@ def test_an_upgraded_cell_keeps_its_holds_and_refuses_the_old_daemon(commit, rel
             cell.start(2)
         cell.wait_caught_up()
         assert cell.lockctl("check").returncode == 0
+
+
+@pytest.mark.parametrize("leader", [1, 2], ids=["older", "newer"])
+def test_http_sessions_work_through_a_follower_of_the_other_release(commit, release, leader):
+    if LEVELS[commit] < FIRST_HTTP_LEVEL:
+        pytest.skip("this release has no HTTP API")
+    with Cell(start=False, args=["--election", "3s"]) as cell:
+        cell.nodes[1].program = release / NEWER
+        cell.start()
+        if cell.wait_leader(timeout=60) != leader:
+            cell.change("leader", "transfer", leader)
+        api = Api(cell.nodes[3 - leader].address, is_checked=False)
+        holder, waiter, closed = api.open(), api.open(), api.open()
+        closed.close().ok()
+        token = holder.hold("a")
+        assert holder.holds() == {"a": token}
+        assert holder.post("txn", then=[["put", "k", "v"]]).ok()["succeeded"]
+        assert closed.post("txn", then=[["put", "k", "w"]]).status == 410
+        waiter.queue("a")
+        assert waiter.post("cancel").ok()["holds"] == []
+        if leader == 1 or commit == PREVIOUS:  # the first HTTP APIs have no batches
+            results = api.batch(acquiring(waiter, "a"), acquiring(closed, "b"),
+                                acquiring(api.open(), "b"), acquiring(api.open(), "a", wait=False))
+            assert [each.status for each in results] == [423, 410, 200, 409]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            waiting = pool.submit(waiter.hold, "a")
+            api.wait_waiters("a")
+            assert holder.post("release", lock="a", token=token).ok()["holds"] == []
+            assert int(waiting.result()) > int(token)
+
+
+def test_a_follower_forwards_to_a_leader_that_is_upgraded_and_then_downgraded():
+    older = build_of(PREVIOUS) / NEWER
+    with Cell(args=["--election", "3s"]) as cell:
+        cell.wait_leader(timeout=60)
+        api = Api(cell.nodes[2].address, is_checked=False)
+        session = api.open()
+        # Their list is truncated, so the follower or the leader must add each new grant to it.
+        for first in range(0, 2048, 64):
+            session.acquire(*(f"{i:0512}" for i in range(first, first + 64))).ok()
+        for step, program in enumerate([older, NEWER, older]):
+            install(cell, 1, program)
+            cell.change("leader", "transfer", 1)
+            result = session.acquire(f"new/{step}").ok()
+            assert result["holdCount"] == 2049 + step > len(result["holds"])
+            assert result["holds"][-1] == result["granted"][0]

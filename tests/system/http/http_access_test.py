@@ -160,13 +160,15 @@ def test_the_leader_grants_nothing_to_a_holder_that_lost_its_right(office, is_ba
     assert api.open().acquire(f"{name}/y", wait=False).status == 200
 
 
-def test_the_leader_proposes_an_acquire_before_its_renewal_is_confirmed(office):
-    with SecuredCell(office.ca, args=["--election", "30s"]) as cell:
+@pytest.mark.parametrize("is_forwarded", [False, True])
+def test_the_leader_proposes_an_acquire_before_its_renewal_is_confirmed(office, is_forwarded):
+    """The acquire thus takes two round trips, or three through a follower."""
+    with SecuredCell(office.ca, nodes=5, args=["--election", "30s"]) as cell:
         cell.change("acl", "set", "admin", "", "admin")
         wait_for(lambda: cell.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
         leader = cell.wait_leader()
-        session = Api(cell.nodes[leader].address, cell.admin).open()
-        followers = cell.nodes.keys() - {leader}
+        forwarder, *followers = cell.nodes.keys() - {leader}
+        session = Api(cell.nodes[forwarder if is_forwarded else leader].address, cell.admin).open()
         before = cell.value(leader, "proposal_batch_commands_sum")
         for i in followers:
             cell.pause(i)

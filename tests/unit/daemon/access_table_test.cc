@@ -45,6 +45,7 @@ const std::map<std::string, Entry> kTable = {
     {"Cell.register",              {"nnyyn"}},
     {"Cell.attach",                {"yyyyy", R"("client": 1)"}},  // see "another name's"
     {"Cell.renew",                 {"nnyyn", R"("leases": [$LEASE])"}},
+    {"Cell.sessions",              {"nnyyn", R"("calls": [{"lease": $LEASE}])"}},
     {"Cell.describe",              {"nyyyn", R"("name": "a/x")"}},
     {"Cell.verify",                {"nyyyn", R"("name": "a/x", "token": $TOKEN)"}},
     {"Cell.why",                   {"nyyyn", R"("name": "a/x")"}},
@@ -289,6 +290,30 @@ TEST_CASE("access table: another name's client id gives neither its answers nor 
     const locks::Answer answer = thief.send(locks::OpenLease{});
     REQUIRE_MESSAGE(std::holds_alternative<base::Error>(answer), which);
     CHECK(std::get<base::Error>(answer).code == base::ErrorCode::kUnknownClient);
+  }
+}
+
+TEST_CASE("access table: a session call neither shows nor changes another name's lease") {
+  RuledCell ruled;
+  Visitor owner(ruled.cell, proof_of("user"));
+  owner.open("its own");
+  const base::Token token =
+      owner.must<locks::Granted>(locks::Acquire{{owner.lease_id}, {1}, {}, {{"a/x"}}}).tokens[0];
+  ruled.root.must(locks::SetRule{{"a/", "other"}, base::Right::kUse});
+  ruled.root.must(locks::EnableRules{true});
+  for (const char* caller : {"*", "reader", "other", "holdfast-node"}) {
+    auto request = ruled.cell.holdfast(false, proof_of(caller))
+                       .enterRequest()
+                       .send()
+                       .getCell()
+                       .sessionsRequest();
+    auto call = request.initCalls(1)[0];
+    call.setClient(owner.id);
+    call.setLease(owner.lease_id);
+    locks::codec::fill_command({{{owner.id}, 9, 9}, locks::Release{{owner.lease_id}, "a/x", token}},
+                               call.initCommand());
+    CHECK_MESSAGE(ruled.cell.call(request).getResults()[0].isRefusal(), caller);
+    CHECK(ruled.cell.driver.node().table().is_current("a/x", token));
   }
 }
 
