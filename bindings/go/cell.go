@@ -30,6 +30,7 @@ type cell struct {
 	hint        leaderHint
 	batcher     *batcher
 	budget      retryBudget
+	delay       outageDelay
 	descriptors descriptors
 	renewer     *renewer
 	log         *logger
@@ -39,6 +40,7 @@ type cell struct {
 	mutex     sync.Mutex
 	preferred target        // the address that requests try first
 	renewedAt time.Duration // when the preferred address last extended a lease
+	startedAt time.Duration // when startNearby chose the preferred address
 	failure   error         // the last attempt's error, cleared by a usable response
 	outage    outage        // each address's failure, cleared with failure
 	id        string        // the cell's ID; empty until a survey has confirmed it
@@ -59,6 +61,9 @@ type request struct {
 	// session is set only for the first request of an acquire or a release, whose first attempt may be
 	// sent to the leader hint, and may be batched.
 	session string
+	// frees is set for the requests that release locks, cancel an acquire or close a session. Other
+	// clients may be waiting for them, so they don't back off until that lease's deadline.
+	frees *lease
 
 	acceptsAnyCell  bool // the Holdfast-Cell header isn't checked
 	needsOrigin     bool // without that header, ask the address for its cell ID
@@ -172,13 +177,16 @@ func (c *cell) moveOnFrom(t target, since time.Duration) {
 }
 
 // noteAnswer makes t the preferred address only if t has renewed a lease, because a node that can
-// serve a read may still be unable to renew.
-func (c *cell) noteAnswer(t target, hasRenewed bool) {
+// serve a read may still be unable to renew. An attempt that was sent before startNearby doesn't
+// undo its choice. It returns true if it made t the preferred address.
+func (c *cell) noteAnswer(t target, sent time.Duration, hasRenewed bool) bool {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.failure, c.outage = nil, nil; hasRenewed {
-		c.preferred, c.renewedAt = t, now()
+	if c.failure, c.outage = nil, nil; !hasRenewed || sent < c.startedAt {
+		return false
 	}
+	c.preferred, c.renewedAt = t, now()
+	return true
 }
 
 func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {

@@ -16,6 +16,8 @@ const (
 	longestSpare = 5 * time.Second
 	// Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 	withdrawWithin = 5 * time.Second
+	// This long before Close gives up, it ends the retry delays, for a last attempt of each request.
+	lastClosesFrom = 1500 * time.Millisecond
 )
 
 // Client acquires locks from one cell. It is safe for concurrent use. Each grant has its own
@@ -80,6 +82,7 @@ func (c *Client) Close() error {
 	defer c.cell.log.flush()
 	defer c.cell.close()
 	impatience := afterFunc(closeWithin, c.cell.cancel)
+	defer afterFunc(closeWithin-lastClosesFrom, c.cell.delay.endAll).Stop()
 	c.pending.Wait()
 	if !impatience.Stop() {
 		return c.cell.unreachable(ErrUnavailable)

@@ -117,7 +117,7 @@ func (g *Grant) sendRelease() error {
 	if s.lease.minHold > 0 {
 		// A release request would free the lock before its minimum hold time, so close the lease
 		// instead. Closing doesn't report a lost lock, so renew first to detect that.
-		r := s.lease.request("/renew", fields{})
+		r := s.lease.freeingRequest("/renew", fields{})
 		r.check = checkRenewal
 		_, err = s.lease.post(ctx, r)
 		if err == nil {

@@ -128,6 +128,12 @@ func (l *lease) scheduleAt(at time.Duration) (_ schedule, isAlive bool) {
 	return l.schedule, l.errLocked(at) == nil
 }
 
+func (l *lease) currentDeadline() time.Duration {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	return l.deadline
+}
+
 func (l *lease) errLocked(at time.Duration) error {
 	if l.ended == nil && l.holdUntil != 0 && at >= l.holdUntil {
 		l.endLocked(because(ErrLost, errMaxHold))
@@ -226,6 +232,13 @@ func (l *lease) knownTokens() (known []uint64) {
 
 func (l *lease) request(route string, body any) request {
 	return request{method: http.MethodPost, path: sessionPath(l.id) + route, body: body, ttl: l.ttl}
+}
+
+// freeingRequest returns a request that is part of a release or a withdrawal.
+func (l *lease) freeingRequest(route string, body any) request {
+	r := l.request(route, body)
+	r.frees = l
+	return r
 }
 
 // post sends a request, which also renews the lease. "queued" doesn't count as an error.

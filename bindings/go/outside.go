@@ -15,6 +15,7 @@ var (
 	newTimer    = time.NewTimer
 	afterFunc   = func(d time.Duration, f func()) funcTimer { return time.AfterFunc(d, f) }
 	withTimeout = context.WithTimeout
+	timeUntil   = time.Until
 	yield       = runtime.Gosched
 	roundTrip   = (*http.Transport).RoundTrip
 	// Go 1.19's math/rand has the same seed in every process.

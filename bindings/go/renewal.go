@@ -3,7 +3,6 @@ package holdfast
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"time"
 )
@@ -113,9 +112,12 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	t.hasEnded = true
 	isAnswered := len(unsettled) < len(t.entries)
 	if isAnswered {
-		r.answeredAt, r.silent, r.connected = now(), false, t.target
+		r.answeredAt, r.silent = now(), false
 		r.cell.budget.noteAnswer(!t.isOverdue)
-		r.cell.noteAnswer(t.target, true)
+		r.cell.delay.noteAnswer(!t.isOverdue)
+		if r.cell.noteAnswer(t.target, t.sent, true) {
+			r.connected = t.target
+		}
 		r.cell.descriptors.stopYielding()
 	}
 	needsSingles := r.learnRoute(t, err)
@@ -154,7 +156,6 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 func (r *renewer) learnRoute(t *renewal, err error) bool {
 	var response *answerError
 	var refusal *Error
-	var network *net.OpError
 	hasResponse, isFromCell := errors.As(err, &response), errors.As(err, &refusal)
 	switch {
 	case !t.isBatch:
@@ -167,7 +168,7 @@ func (r *renewer) learnRoute(t *renewal, err error) bool {
 	case err == nil:
 		delete(r.routes, t.target)
 	case isFromCell && (!hasResponse || response.status == http.StatusServiceUnavailable):
-	case t.isProbe, errors.As(err, &network) && network.Op == "dial":
+	case t.isProbe, isUnconnected(err):
 	default:
 		// This may be a proxy's rejection of batches: HAProxy responds with 503, and other proxies
 		// close the connection. An unbatched renewal tests that.

@@ -91,6 +91,18 @@ func (r *renewer) add(l *lease) {
 	r.scanByLocked(e.renewAt)
 }
 
+// moveTo sends the next renewals to t, and connects now, so that they needn't wait for a handshake.
+func (r *renewer) moveTo(t target) {
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	if r.connected == t {
+		return
+	}
+	if r.connected = (target{}); len(r.entries) > 0 {
+		r.probe(t, r.entries[0], true)
+	}
+}
+
 func (r *renewer) scanBy(at time.Duration) {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()

@@ -132,7 +132,7 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 func (s *Session) release(ctx context.Context, holds []hold) error {
 	s.lease.setHeld(holds, false)
 	for _, h := range holds {
-		r := s.lease.request("/release", s.releaseBody(h))
+		r := s.lease.freeingRequest("/release", s.releaseBody(h))
 		r.session = s.lease.id
 		if _, err := s.lease.post(ctx, r); err != nil {
 			return err
@@ -149,7 +149,7 @@ func (s *Session) releaseBody(h hold) *change {
 // meanwhile. It also works after the lease's deadline.
 func (s *Session) withdraw(ctx context.Context) error {
 	l := s.lease
-	got, err := l.cell.ask(ctx, ctx, l.request("/cancel", &change{Seq: s.seq.Add(1)}))
+	got, err := l.cell.ask(ctx, ctx, l.freeingRequest("/cancel", &change{Seq: s.seq.Add(1)}))
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (s *Session) withdraw(ctx context.Context) error {
 		if l.knows(h.Token) {
 			continue
 		}
-		released, err := l.cell.ask(ctx, ctx, l.request("/release", s.releaseBody(h)))
+		released, err := l.cell.ask(ctx, ctx, l.freeingRequest("/release", s.releaseBody(h)))
 		if err != nil {
 			return err
 		}
@@ -174,7 +174,7 @@ func (s *Session) withdraw(ctx context.Context) error {
 func (s *Session) delete(ctx context.Context) error {
 	l := s.lease
 	got, err := l.cell.askInTurn(ctx,
-		request{method: http.MethodDelete, path: sessionPath(l.id), ttl: l.ttl})
+		request{method: http.MethodDelete, path: sessionPath(l.id), ttl: l.ttl, frees: l})
 	if err != nil {
 		return l.cell.unreachable(ErrUnavailable)
 	}

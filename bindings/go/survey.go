@@ -116,7 +116,10 @@ func (c *cell) confirm(ctx context.Context, id string) error {
 }
 
 func (c *cell) runSurvey(s *survey, id string) {
-	s.err = c.findOtherCell(id)
+	var agreeing []target
+	if agreeing, s.err = c.askAddresses(id); s.err == nil {
+		c.startNearby(agreeing)
+	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if s.err == nil {
@@ -127,7 +130,8 @@ func (c *cell) runSurvey(s *survey, id string) {
 	close(s.done)
 }
 
-func (c *cell) findOtherCell(id string) error {
+// askAddresses returns the addresses that report this cell ID, and fails if one reports another.
+func (c *cell) askAddresses(id string) (agreeing []target, _ error) {
 	lookups, cancel := withTimeout(c.ctx, surveyWithin)
 	defer cancel()
 	for _, e := range c.endpoints {
@@ -138,31 +142,34 @@ func (c *cell) findOtherCell(id string) error {
 	}
 	targets := c.targets(nil)
 	if len(targets) == 1 {
-		return nil
+		return nil, nil
 	}
 	ctx, stop := withTimeout(c.ctx, surveyWithin)
 	defer stop()
-	answers := make(chan *answer, len(targets))
+	type status struct {
+		from target
+		*answer
+	}
+	answers := make(chan status, len(targets))
 	for _, t := range targets {
 		go func(t target) {
 			got, _ := c.pool.try(ctx, t, statusRequest)
-			answers <- got
+			answers <- status{t, got}
 		}(t)
 	}
-	agreeing := 0
 	for range targets {
 		got := <-answers
-		if got == nil || got.Cell == "" || c.checkFamily(got.Cell) != nil {
+		if got.answer == nil || got.Cell == "" || c.checkFamily(got.Cell) != nil {
 			continue
 		}
 		if got.Cell != id {
-			return twoCells(id, got.Cell)
+			return nil, twoCells(id, got.Cell)
 		}
-		if agreeing++; 2*agreeing > len(targets) {
+		if agreeing = append(agreeing, got.from); 2*len(agreeing) > len(targets) {
 			defer afterFunc(surveyAfterAMajority, stop).Stop()
 		} else if len(got.Nodes) >= len(targets) {
 			defer afterFunc(surveyWithMembers, stop).Stop()
 		}
 	}
-	return nil
+	return agreeing, nil
 }

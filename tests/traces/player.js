@@ -9,7 +9,9 @@ const { createInterface } = require("node:readline");
 const timers = require("node:timers");
 
 const CLOCK_ORIGIN_MS = 3600000;
-const NETWORK_ERRORS = { reset: "ECONNRESET", tls: "ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE" };
+const NETWORK_ERRORS = {
+  reset: "ECONNRESET", refused: "ECONNREFUSED", tls: "ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE",
+};
 
 let atMs = 0;
 let reports = [];
@@ -73,7 +75,8 @@ class FakeRequest extends EventEmitter {
 
   fail({ error }) {
     this._isPending = false;
-    this.emit("error", Object.assign(new Error(error), { code: NETWORK_ERRORS[error] }));
+    const syscall = error === "refused" ? "connect" : "read";
+    this.emit("error", Object.assign(new Error(error), { code: NETWORK_ERRORS[error], syscall }));
   }
 
   respond({ status, cell, leader, body }) {
@@ -111,12 +114,14 @@ const calls = new Map();
 
 async function ask({ name, kind, path, ttlMs, waitMs }) {
   const change = { session: path.split("/")[3], kind };
+  const frees = { deadline: Date.now() + ttlMs };
   const request = {
     method: "POST", path, ttlMs, body: waitMs ? { waitMs } : {},
     ...{
       open: { unused() {}, failsOnTls: true },
       acquire: { change },
-      release: { change },
+      release: { change, frees },
+      renew: { frees },
       read: { method: "GET", body: undefined },
     }[kind],
   };

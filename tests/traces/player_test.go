@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -50,6 +51,7 @@ func TestPlay(t *testing.T) {
 	p := &player{pending: map[int]chan command{}, cancels: map[string]context.CancelFunc{}}
 	now, newTimer, afterFunc, withTimeout = p.now, p.newTimer, p.afterFunc, p.withTimeout
 	roundTrip, random = p.roundTrip, func() uint64 { return 0 }
+	timeUntil = func(t time.Time) time.Duration { return time.Duration(t.UnixNano()) - p.now() }
 	yield = func() { <-newTimer(0).C }
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var c command
@@ -131,6 +133,9 @@ func (p *player) ask(ctx context.Context, c command) {
 	case "read":
 		r.method, r.body = http.MethodGet, nil
 	}
+	if c.Kind == "release" || c.Kind == "renew" {
+		r.frees = &lease{schedule: schedule{deadline: p.now() + r.ttl}}
+	}
 	result := "ok"
 	if got, err := send(); err != nil {
 		result = "failed"
@@ -161,8 +166,9 @@ func (p *player) report(action string, details fields) {
 // -- the network ----------------------------------------------------------------------------------
 
 var networkErrors = map[string]error{
-	"reset": errors.New("connection reset"),
-	"tls":   errors.New("remote error: tls: bad certificate"),
+	"reset":   errors.New("connection reset"),
+	"refused": &net.OpError{Op: "dial", Err: errors.New("connection refused")},
+	"tls":     errors.New("remote error: tls: bad certificate"),
 }
 
 func (p *player) roundTrip(conn *http.Transport, call *http.Request) (*http.Response, error) {
@@ -271,7 +277,15 @@ func (p *player) newTimer(d time.Duration) *time.Timer {
 // expiring is a context whose timeout passes in virtual time.
 type expiring struct {
 	context.Context
-	expired chan struct{}
+	expired  chan struct{}
+	deadline time.Time // virtual time, as if it counted from 1970
+}
+
+func (e expiring) Deadline() (time.Time, bool) {
+	if outer, isSet := e.Context.Deadline(); isSet && outer.Before(e.deadline) {
+		return outer, true
+	}
+	return e.deadline, true
 }
 
 func (e expiring) Err() error {
@@ -287,7 +301,7 @@ func (p *player) withTimeout(
 	parent context.Context, d time.Duration,
 ) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancel(parent)
-	ctx := expiring{inner, make(chan struct{})}
+	ctx := expiring{inner, make(chan struct{}), time.Unix(0, int64(p.now()+d))}
 	p.afterFunc(d, func() {
 		if inner.Err() == nil {
 			close(ctx.expired)

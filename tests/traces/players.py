@@ -10,7 +10,7 @@ virtual time, and prints one line: a JSON list of reports, each with `action` an
     lock      names, ttlMs                    calls the public API for each name
     cancel    name                            cancels that request or call
     respond   id, status, cell, leader, body  delivers the response to an attempt
-    fail      id, error                       fails an attempt with `reset` or `tls`
+    fail      id, error                       fails an attempt with `reset`, `refused` or `tls`
     advance   toMs                            runs the timers up to and including this time
 
     `action`    fields

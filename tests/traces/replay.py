@@ -115,7 +115,8 @@ class Replay:
     def on_endpoints(self, *words, tls=None):
         nodes = [word for word in words if word not in ("pinned", "unconfirmed")]
         pin = [f"cell:{OWN_CELL}"] if "pinned" in words else []
-        endpoints = [("https://" if node == tls else "") + address_of(node) for node in nodes]
+        endpoints = [("https://" if tls in (node, "all") else "") + address_of(node)
+                     for node in nodes]
         self._tell("connect", endpoints=endpoints + pin)
         if "unconfirmed" not in words:
             # A survey without responses confirms the cell, and leaves no connection behind.
@@ -135,7 +136,7 @@ class Replay:
         self._tell("cancel", name=name)
 
     def on_fail(self, name, error):
-        assert error in ("reset", "tls"), f"unknown network error {error}"
+        assert error in ("reset", "refused", "tls"), f"unknown network error {error}"
         self._tell("fail", id=self._take_pending(name).id, error=error)
 
     def on_respond(self, name, result, leader=None, cell="own", session=None, members=0):

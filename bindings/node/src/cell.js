@@ -12,6 +12,7 @@ const { SHORT_WAIT_MS, attemptTimeoutMs, jitter } = require("./pace.js");
 const { Race, waitMsOf } = require("./race.js");
 const { Renewer } = require("./renewer.js");
 const { Router } = require("./router.js");
+const { chooseNearby } = require("./start.js");
 const { survey, twoCells } = require("./survey.js");
 const { AsyncSemaphore } = require("./semaphore.js");
 
@@ -104,7 +105,7 @@ class Cell {
    */
   async confirm(id, signal) {
     // The survey continues if the caller gives up.
-    this._survey = this._survey || this.inBackground(() => survey(this, id).then(
+    this._survey = this._survey || this.inBackground(() => this._runSurvey(id).then(
       () => { this._id = this.router.hint.cell = id; },
       (error) => {
         this._survey = undefined;
@@ -166,6 +167,15 @@ class Cell {
    */
   askInTurn(request, signal) {
     return this._openings.run(signal, () => this._race(request, signal));
+  }
+
+  /** @param {string} id */
+  async _runSurvey(id) {
+    const agreeing = await survey(this, id);
+    const start = this.signal.aborted ? undefined : await chooseNearby(this.router, agreeing);
+    if (!start) return;
+    this.router.startAt(start);
+    this._renewer.moveTo(start);
   }
 
   /**

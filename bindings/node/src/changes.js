@@ -69,7 +69,8 @@ class Changes {
     const { cell, path, terms: { ttlMs }, tokens } = this.lease;
     const change = async (/** @type {string} */ route, /** @type {object} */ fields) => {
       const body = { seq: ++this._seq, ...fields };
-      const answer = await cell.ask({ method: "POST", path: path + route, body, ttlMs }, signal);
+      const request = { method: "POST", path: path + route, body, ttlMs, frees: this.lease };
+      const answer = await cell.ask(request, signal);
       if (answer.error && !hasCode(answer.error, "notHeld")) throw answer.error;
       return answer;
     };
@@ -81,7 +82,8 @@ class Changes {
   /** @param {Scope} signal */
   async delete(signal) {
     const { cell, path, terms: { ttlMs } } = this.lease;
-    const { error } = await cell.askInTurn({ method: "DELETE", path, ttlMs }, signal);
+    const request = { method: "DELETE", path, ttlMs, frees: this.lease };
+    const { error } = await cell.askInTurn(request, signal);
     if (error) throw error;
   }
 

@@ -7,6 +7,7 @@ const { setImmediate } = require("node:timers");
 const { BadAnswer, cellIdIn } = require("./answer.js");
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
+const { keyExchangeGroups } = require("./groups.js");
 
 const LONGEST_ATTEMPT_MS = 30000;
 const MAX_ANSWER_LENGTH = 8 << 20;
@@ -48,6 +49,15 @@ class HungUp extends Error {}
 /** @param {Error & {code?: string}} error */
 const lacksDescriptors = ({ code }) => code === "EMFILE" || code === "ENFILE";
 
+/**
+ * True if an attempt failed before it had a connection, as when that is refused. Such an attempt
+ * costs no node anything. If a name has several addresses, `errors` has the failure of each.
+ * @param {Error & {code?: string, syscall?: string, errors?: Error[]}} error
+ * @returns {boolean}
+ */
+const isUnconnected = (error) => error.syscall === "connect" || error.syscall === "getaddrinfo" ||
+  lacksDescriptors(error) || (!!error.errors && error.errors.every(isUnconnected));
+
 class Connections {
   /**
    * @param {import("./credentials.js").Credentials} credentials
@@ -62,9 +72,8 @@ class Connections {
     this._inBackground = captureContext();
     this._plain = this._newAgent(http);
     this._secure = this._newAgent(https, { secureContext: this._context });
-    this.respondedAt = -Infinity;
     /** When a response last showed that the cell works. */
-    this._servedAt = -Infinity;
+    this.servedAt = -Infinity;
     this._handshakes = 0;
     /** @type {Set<() => void>} */
     this._deferred = new Set();
@@ -103,6 +112,7 @@ class Connections {
       ...endpoint.requestOptions(address, path),
       method,
       agent: endpoint.hasTls ? this._secureAgent() : this._plain,
+      ecdhCurve: endpoint.hasTls && !this._context ? keyExchangeGroups() : undefined,
     });
     if (endpoint.hasTls && !request.reusedSocket && this._handshakes++ === 0) {
       setImmediate(() => this._beginTurn());
@@ -128,6 +138,15 @@ class Connections {
     this.attempts.add(attempt);
     request.end(text);
     return attempt;
+  }
+
+  /**
+   * Closes the idle connections, unless a usable response has arrived since the attempt was sent. A
+   * firewall may have dropped them all, or a load balancer routed them to a node that is cut off.
+   * @param {Attempt} overdue
+   */
+  reconnectAfter({ sent }) {
+    if (this.servedAt <= sent) this.closeIdle();
   }
 
   closeIdle() {
@@ -184,7 +203,7 @@ class Connections {
    * @param {Response} response
    */
   _isCutOff({ status, sent }) {
-    return status === 503 && now() - sent > SLOW_REJECTION_MS && this._servedAt > sent;
+    return status === 503 && now() - sent > SLOW_REJECTION_MS && this.servedAt > sent;
   }
 
   /**
@@ -205,13 +224,12 @@ class Connections {
           if (text.length > MAX_ANSWER_LENGTH) request.destroy(new BadAnswer("response too long"));
         });
         response.on("end", () => {
-          this.respondedAt = now();
           const cell = cellIdIn(response.headers["holdfast-cell"]);
           const leader = response.headers["holdfast-leader"] || "";
           const received = { status: Number(response.statusCode), text, sent, cell, leader };
           if (this._isCutOff(received)) socket.destroy();
           // A batch has status 200 even if all its changes have failed.
-          if (received.status < 500 && !request.path.endsWith("/v1/batch")) this._servedAt = now();
+          if (received.status < 500 && !request.path.endsWith("/v1/batch")) this.servedAt = now();
           this._hint.onResponse(target, received);
           resolve(received);
         });
@@ -220,4 +238,4 @@ class Connections {
   }
 }
 
-module.exports = { Connections, HungUp, lacksDescriptors };
+module.exports = { Connections, HungUp, isUnconnected, lacksDescriptors };

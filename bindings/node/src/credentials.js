@@ -7,6 +7,7 @@ const { readFileSync } = require("node:fs");
 const { createSecureContext } = require("node:tls");
 const { now } = require("./clock.js");
 const { invalid } = require("./errors.js");
+const { keyExchangeGroups } = require("./groups.js");
 
 const REREAD_EVERY_MS = 1000;
 const ROLES = ["CA", "certificate", "key"];
@@ -119,7 +120,8 @@ class Credentials {
     // createSecureContext() would ignore an empty file, and accept any text as a CA.
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");
-    this._context = createSecureContext({ ca: ca && trustIntermediates(ca), cert, key });
+    this._context = createSecureContext(
+      { ca: ca && trustIntermediates(ca), cert, key, ecdhCurve: keyExchangeGroups() });
     [this._contents, this._cert] = [contents, cert || ""];
   }
 }

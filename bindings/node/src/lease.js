@@ -172,6 +172,7 @@ class Lease {
       method: "POST", path: `${this.path}/${kind}`, body, ttlMs: this.terms.ttlMs,
       check: kind === "renew" ? checkRenewal : undefined,
       change: kind === "renew" || isPoll ? undefined : { session: this.id, kind },
+      frees: kind === "acquire" ? undefined : this,
     };
     const answer = await scoped([this.signal, signal], (scope) => this.cell.ask(request, scope));
     const isRefusal = answer.error && !hasCode(answer.error, "queued", "leaseNotFound");

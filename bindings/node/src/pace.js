@@ -65,5 +65,6 @@ class RetryBudget {
 }
 
 module.exports = {
-  RetryBudget, SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter, pauseMs,
+  FIRST_PAUSE_MS, RetryBudget, SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter,
+  pauseMs,
 };

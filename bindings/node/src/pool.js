@@ -14,6 +14,8 @@ const LONGEST_IDLE_MS = 30000;
 const LONGEST_SPARE_MS = 5000;
 // Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 const WITHDRAW_WITHIN_MS = 5000;
+// This long before close() gives up, it ends the retry delays, for a last attempt of each request.
+const LAST_CLOSES_FROM_MS = 1500;
 
 class Pool {
   /** @param {import("./cell.js").Cell} cell */
@@ -126,8 +128,11 @@ class Pool {
     this._isClosed = true;
     for (const session of this._open.keys()) this.discard(session);
     const impatience = setTimeout(() => this._cell.close(), CLOSE_WITHIN_MS);
+    const lastCloses =
+      setTimeout(() => this._cell.router.delay.endAll(), CLOSE_WITHIN_MS - LAST_CLOSES_FROM_MS);
     while (this._deletions.size > 0) await Promise.all(this._deletions);
     clearTimeout(impatience);
+    clearTimeout(lastCloses);
     this._cell.close();
   }
 

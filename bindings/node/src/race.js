@@ -4,9 +4,10 @@
 const { setImmediate } = require("node:timers");
 const { onAbort } = require("./abort.js");
 const { BadAnswer, cellIdIn, readAnswer } = require("./answer.js");
+const { Backoff } = require("./backoff.js");
 const { now } = require("./clock.js");
-const { HungUp, lacksDescriptors } = require("./connections.js");
-const { hasCode } = require("./errors.js");
+const { HungUp, isUnconnected, lacksDescriptors } = require("./connections.js");
+const { HoldfastError, hasCode } = require("./errors.js");
 const {
   SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter, pauseMs,
 } = require("./pace.js");
@@ -30,6 +31,9 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  * @property {number} ttlMs
  * @property {{session?: string, kind: string}} [change] only for the first request of an acquire
  *   or a release, whose first attempt follows the leader hint, and may be batched
+ * @property {{deadline: number}} [frees] the lease, for the requests that release locks, cancel an
+ *   acquire or close a session. Other clients may be waiting for them, so they don't back off until
+ *   its deadline.
  * @property {boolean} [takesAnyCell] the responding node's cell isn't checked
  * @property {boolean} [isElectionRead] it has no session, so its response's cell ID is checked, and
  *   stored in `cell`. Cancelling it closes its connections.
@@ -43,6 +47,9 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
 
 /** @param {Request} request */
 const waitMsOf = ({ body, waitMs }) => waitMs || (body && body.waitMs) || 0;
+
+/** @param {Error & {code?: string}} error */
+const isTlsRefusal = ({ code }) => TLS_REFUSAL.test(String(code));
 
 /** @param {Request} request */
 const followsHint = ({ change, unused: opensSession }) => !!(change || opensSession);
@@ -67,6 +74,12 @@ class Race {
     this._latest = undefined;
     /** @type {Map<import("./endpoint.js").Target, Error & {code?: string}>} */
     this._failures = new Map();
+    /** @type {Attempt | undefined} the latest attempt that became overdue */
+    this._overdue = undefined;
+    /** @type {Backoff | undefined} created by the first attempt that is overdue or fails */
+    this._backoff = undefined;
+    this._isDelayed = false;
+    this._limit = Infinity;
     this._pauses = 0;
     this._rejections = 0;
     this._isOver = false;
@@ -77,6 +90,7 @@ class Race {
 
   /** @param {import("./abort.js").Scope} signal */
   run(signal) {
+    this._limit = signal.limit;
     onAbort(signal, () => {
       if (this._isOver) return;
       if (followsHint(this._request) && this._latest && this._underWay.has(this._latest)) {
@@ -113,12 +127,14 @@ class Race {
 
   _begin() {
     if (this._isOver) return;
-    if (this._latest && this._underWay.has(this._latest)) {
+    if (this._latest && this._underWay.has(this._latest) && this._latest !== this._overdue) {
       this._router.outage.noteSilence(this._latest.target);
+      this._backOff(this._overdue = this._latest, true);
     }
     this._reportOverdue();
     const [router, previous, { change, body }] = [this._router, this._previous(), this._request];
     router.batcher.forget(this);
+    if (this._waitsForBackoff()) return;
     // The first retry of a batched change isn't charged to the retry budget. Otherwise the changes
     // of one lost batch would exhaust the budget.
     const isRetry = !!previous && !previous.isBatch;
@@ -128,6 +144,29 @@ class Race {
         router.batcher.offer(this, { session: change.session, [change.kind]: body });
       if (!isBatched) this.sendAlone();
     });
+  }
+
+  /**
+   * @param {Attempt} attempt
+   * @param {boolean} isOverdue
+   */
+  _backOff(attempt, isOverdue) {
+    this._backoff = this._backoff || new Backoff(this._router.delay, this._request, this._limit,
+      (until) => this._isDelayed && this._timer && this._beginAfter(until - now()));
+    this._backoff.double(attempt, isOverdue);
+  }
+
+  /** Returns true if it has postponed the next attempt until the end of the backoff's delay. */
+  _waitsForBackoff() {
+    const leftMs = this._backoff ? this._backoff.until - now() : 0;
+    if (leftMs > 0) {
+      this._beginAfter(leftMs);
+    } else if (this._isDelayed && this._overdue && this._overdue === this._latest) {
+      // A slow 503 may have returned its connection to the pool during the delay. A load balancer
+      // would route the retry to the same node, which may be cut off.
+      this._router.connections.reconnectAfter(this._overdue);
+    }
+    return (this._isDelayed = leftMs > 0);
   }
 
   /** @param {() => void} step may throw, for example if the body can't be serialized */
@@ -270,9 +309,22 @@ class Race {
     if (refusal && !this._takeRejectionRetry()) {
       this._end();
       this._reject(this._router.unavailable(refusal));
-    } else if (attempt === this._latest && this._timer) {
+    } else if (attempt === this._latest && attempt !== this._overdue) {
+      if (this._countsForBackoff(error)) this._backOff(attempt, false);
+      if (!this._timer) return; // the next attempt is about to start
       this._beginAfter(attempt.isHinted ? 0 : pauseMs(this._pauses++, this._attemptTimeoutMs));
     }
+  }
+
+  /**
+   * Returns false for a failure that has cost no node anything, and for a rejection that the
+   * request reports after a few retries, because the caller is waiting for that.
+   * @param {Error} error
+   */
+  _countsForBackoff(error) {
+    const isRejected = error instanceof HoldfastError ||
+      (this._request.failsOnTls && isTlsRefusal(error));
+    return !(error instanceof HungUp) && !isUnconnected(error) && !isRejected;
   }
 
   /**
@@ -281,7 +333,7 @@ class Race {
    */
   _onRefusedBatch(attempt) {
     this._underWay.delete(attempt);
-    if (attempt !== this._latest || !this._timer) return;
+    if (attempt !== this._latest || attempt === this._overdue || !this._timer) return;
     clearTimeout(this._timer);
     this._latest = undefined;
     this.sendAlone();
@@ -291,6 +343,7 @@ class Race {
     this._isOver = true;
     this._router.batcher.forget(this);
     this._router.starved.delete(this);
+    if (this._backoff) this._backoff.forget();
     clearTimeout(this._timer);
     for (const attempt of this._underWay) {
       if (attempt.isLongWait) attempt.hangUp();
@@ -307,7 +360,7 @@ class Race {
   _refusedEverywhere() {
     const all = this._router.targets().map((target) => this._failures.get(target));
     if (all.some((error) => !error || error instanceof BadAnswer)) return undefined;
-    return all.find((error) => error && TLS_REFUSAL.test(String(error.code)));
+    return all.find((error) => error && isTlsRefusal(error));
   }
 }
 

@@ -112,6 +112,18 @@ class Renewer {
     this.wakeBy(lease.renewAt);
   }
 
+  /**
+   * Sends the next renewals to the target, and connects now, so that they needn't wait for a
+   * handshake.
+   * @param {Target} target
+   */
+  moveTo(target) {
+    if (this._home === target || this._isClosed) return;
+    this._home = undefined;
+    const [lease] = this._leases;
+    if (lease) this._send(target, [lease], { isBatch: true, isProbe: true });
+  }
+
   /** @param {number} time */
   wakeBy(time) {
     const at = now();
@@ -284,8 +296,8 @@ class Renewer {
     const settlesAny = refused.length < results.length;
     renewal.isAnswered = settlesAny || hasCode(refused[0].error, "permissionDenied");
     if (!settlesAny) throw refused[0].error;
-    [this._answeredAt, this._isSilent, this._home] = [now(), false, target];
-    this._router.onAnswer(attempt, true);
+    [this._answeredAt, this._isSilent] = [now(), false];
+    if (this._router.onAnswer(attempt, true)) this._home = target;
     this._router.stopYielding();
     if (isProbe && !isBatch && ++target.strikes >= MAX_STRIKES) this._useSingles(target);
     if (refused.length > 0) this._pause(renewal);

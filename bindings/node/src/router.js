@@ -2,6 +2,7 @@
 "use strict";
 
 const { OtherCell } = require("./answer.js");
+const { OutageDelay } = require("./backoff.js");
 const { Batcher } = require("./batcher.js");
 const { now } = require("./clock.js");
 const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
@@ -45,11 +46,13 @@ class Router {
     /** @type {Error | undefined} the last attempt's error, cleared by a usable response */
     this.lastFailure = undefined;
     this.outage = new Outage(endpoints);
+    this.delay = new OutageDelay();
     this.answeredAt = -Infinity;
     /** @type {Set<object>} unfinished requests, other than polls, that have lacked a descriptor */
     this.starved = new Set();
     /** @type {Target | undefined} */
     this._preferred = undefined;
+    this._startedAt = -Infinity;
     this._budget = new RetryBudget();
     this._isSilent = false;
     this._shortageEndsAt = -Infinity;
@@ -86,6 +89,11 @@ class Router {
     const all = this.targets();
     const at = Math.max(all.findIndex((each) => each === this._preferred), 0);
     return all[all[at] === avoided ? (at + 1) % all.length : at];
+  }
+
+  /** @param {Target} target becomes the preferred address, whatever earlier attempts return */
+  startAt(target) {
+    [this._preferred, this._startedAt] = [target, now()];
   }
 
   /** Returns the target for the first attempt to open a session, acquire or release. */
@@ -143,15 +151,20 @@ class Router {
   /**
    * @param {Attempt} attempt
    * @param {boolean} hasRenewed only a node that has renewed a lease becomes the preferred one
+   * @returns {boolean} true if the attempt's target has become the preferred address
    */
-  onAnswer({ target, hasMissed, isHinted }, hasRenewed) {
+  onAnswer({ target, sent, hasMissed, isHinted, isBatch }, hasRenewed) {
+    if (isBatch) this.connections.servedAt = now(); // a batch's status doesn't show that
+    this.delay.onAnswer(!hasMissed);
     this._isSilent = false;
     if (!hasMissed) this._budget.earn(); // only timely responses earn a retry
     this.lastFailure = undefined;
     this.outage.clear();
-    if (isHinted) return;
+    if (isHinted) return false;
     this.answeredAt = now();
-    if (hasRenewed) [this._preferred, target.renewedAt] = [target, this.answeredAt];
+    if (!hasRenewed || sent < this._startedAt) return false;
+    [this._preferred, target.renewedAt] = [target, this.answeredAt];
+    return true;
   }
 
   /**
@@ -161,8 +174,7 @@ class Router {
    */
   onOverdue(attempt, connections) {
     if (!attempt.isHinted) {
-      // A firewall that has dropped this connection has probably dropped the idle ones too.
-      if (connections.respondedAt <= attempt.sent) connections.closeIdle();
+      connections.reconnectAfter(attempt);
       if (this.answeredAt <= attempt.sent) this._isSilent = true;
       // If the address has renewed a lease since this attempt was sent, it is slow but working.
       // Keep it, because switching to another address would cost handshakes.

@@ -32,7 +32,7 @@ function statusIn(response) {
 }
 
 /**
- * Rejects if an address reports a cell other than `id`.
+ * Returns the addresses that report the cell `id`. Rejects if one reports another cell.
  * @param {import("./cell.js").Cell} cell
  * @param {string} id
  */
@@ -41,11 +41,12 @@ async function survey(cell, id) {
   await scoped([cell.signal], (signal) => abortable(lookups, signal), cell.within(WITHIN_MS))
     .catch(() => {});
   const targets = cell.router.targets();
-  if (targets.length === 1) return;
+  if (targets.length === 1) return [];
 
   const patience = new Scope();
   const endAfter = (/** @type {number} */ ms) => setTimeout(() => patience.abort(), ms).unref();
-  let agreeing = 0;
+  /** @type {import("./endpoint.js").Target[]} */
+  const agreeing = [];
   endAfter(WITHIN_MS);
   await scoped([cell.signal, patience], (signal) =>
     Promise.all(targets.map(async (target) => {
@@ -54,10 +55,11 @@ async function survey(cell, id) {
       const status = await response.then(statusIn, () => undefined);
       if (!status || !status.cell || cell.checkFamily(status.cell)) return;
       if (status.cell !== id) throw twoCells(id, status.cell);
-      agreeing += 1;
-      if (2 * agreeing > targets.length) endAfter(AFTER_A_MAJORITY_MS);
+      agreeing.push(target);
+      if (2 * agreeing.length > targets.length) endAfter(AFTER_A_MAJORITY_MS);
       else if ((status.nodes || []).length >= targets.length) endAfter(WITH_MEMBERS_MS);
     })));
+  return agreeing;
 }
 
 module.exports = { STATUS, WITHIN_MS, statusIn, survey, twoCells };

@@ -116,3 +116,24 @@ def test_connections_are_reused_in_a_real_outage(start, sticky, name):
     sticky.is_outage = False
     client.call("describe", name=name).ok()
     assert any("/v1/lock" in gateway.last_paths[connection] for connection in sticky.rejected)
+
+
+@pytest.mark.parametrize("pause_s", [0.3, 60], ids=["many calls", "one call"])
+def test_a_client_leaves_a_node_that_stays_cut_off_after_an_outage(programs, api, stack, pause_s):
+    """All its pooled connections lead there. By the outage's end, a 503 arrives before the retry
+    delay is over."""
+    balancers, clients, calls = {}, {}, {language: [] for language in programs}
+    for language, program in programs.items():
+        gateway = stack.enter_context(Gateway(api.address, names_cell=True))
+        balancers[language] = StickyBalancer(gateway)
+        balancers[language].is_outage = True
+        clients[language] = stack.enter_context(Driver(program, gateway.address))
+    until = time.monotonic() + 4 * REJECTS_AFTER_S
+    while (left_s := until - time.monotonic()) > 0:
+        for language, client in clients.items():
+            calls[language].append(client.call("describe", name="any"))
+        time.sleep(min(pause_s, left_s))
+    for sticky in balancers.values():
+        sticky.cut_off, sticky.is_outage = set(sticky.gateway.connections), False
+    assert {language: each[0].reply().kind for language, each in calls.items()} == dict.fromkeys(
+        programs, "ok")

@@ -374,3 +374,39 @@ def test_a_signal_without_a_reason_cancels_with_an_abort_error(run):
     """The polyfills for older versions of Node have such signals."""
     run("""const signal = Object.assign(new EventTarget(), { aborted: true });
         await assert.rejects(connect(CELL).lock("a", { signal }), { name: "AbortError" });""")
+
+
+P384_FIRST = """nodejs_conf = init
+[init]
+ssl_conf = ssl
+[ssl]
+system_default = defaults
+[defaults]
+Groups = P-384:P-256:X25519
+"""
+
+
+@pytest.mark.parametrize("config", ["{ caCert: CA }", "{}"], ids=["TLS files", "no TLS files"])
+def test_x25519_is_offered_first(run, tmp_path, config):
+    (tmp_path / "openssl.cnf").write_text(P384_FIRST)
+    run(f"""const server = require("node:net").createServer().listen(0, "{own_address()}");
+        const {{ once }} = require("node:events");
+        await once(server, "listening");
+        const endpoints = `https://{own_address()}:${{server.address().port}}`;
+        connect({{ ...{config}, endpoints }}).describe("a");
+        const [hello] = await once((await once(server, "connection"))[0], "data");
+        assert.match(hello.toString("hex"), /003300260024001d0020/); // the only key share
+        process.exit(0);""", CA=str(Ca(tmp_path).file), OPENSSL_CONF=str(tmp_path / "openssl.cnf"))
+
+
+@pytest.mark.parametrize("group", ["P-256", "P-384", "P-521"])
+def test_a_proxy_without_x25519_is_reached(run, tmp_path, group):
+    files = Ca(tmp_path).node()
+    run(f"""const [cert, key] = [process.env.CERT, process.env.KEY]
+          .map((path) => require("node:fs").readFileSync(path));
+        const server = require("node:https").createServer({{ cert, key, ecdhCurve: "{group}" }},
+          (request, response) => response.end('{{"name":"a"}}')).listen(0, "{own_address()}");
+        await require("node:events").once(server, "listening");
+        const endpoints = `{own_address()}:${{server.address().port}}`;
+        await connect({{ caCert: CA, endpoints }}).describe("a");
+        process.exit(0);""", CA=str(tmp_path / "ca.crt"), CERT=str(files.cert), KEY=str(files.key))

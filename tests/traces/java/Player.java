@@ -75,6 +75,10 @@ final class Player {
     var request = new Request(kind.equals("read") ? "GET" : "POST", asked.text("path"),
         waitMs > 0 ? Map.of("waitMs", waitMs) : Map.of(), asked.number("ttlMs"));
     request.beginsChange = kind.matches("acquire|release");
+    if (kind.matches("release|renew")) {
+      long deadlineMs = Clock.nowMs() + request.ttlMs;
+      request.freesUntilMs = () -> deadlineMs;
+    }
     if (kind.equals("open")) {
       request.failsOnTls = true;
       request.unused = answer -> { };

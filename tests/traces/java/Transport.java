@@ -1,6 +1,7 @@
 package holdfast;
 
 import java.io.IOException;
+import java.net.ConnectException;
 import java.net.http.HttpRequest;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -41,9 +42,10 @@ final class Transport {
   }
 
   static void fail(int id, String error) {
-    CALLS.get(id).response.completeExceptionally(error.equals("tls")
-        ? new SSLHandshakeException("Received fatal alert: bad_certificate")
-        : new IOException("connection reset"));
+    CALLS.get(id).response.completeExceptionally(Map.of(
+        "reset", new IOException("connection reset"),
+        "refused", new ConnectException(),
+        "tls", new SSLHandshakeException("Received fatal alert: bad_certificate")).get(error));
   }
 
   CompletableFuture<Response> send(

@@ -17,12 +17,13 @@ final class Cell {
   static {
     // Preload classes. Loading a class from a directory needs a file descriptor, and if none is
     // free, the JVM never retries the load.
-    List.of(Answer.class, Attempt.class, Batch.class, BatchSupport.class, DistributedLock.class,
-        Grant.class, HoldfastException.class, Json.class, Leader.class, LeaderLoop.class,
-        LeaderObserver.class, LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class,
-        LockLostException.class, LockedWork.class, LostLockWatch.class, Messages.class,
-        Outage.class, Pace.class, Race.class, Reads.class, Renewal.class, Request.class,
-        Scheduler.class, Session.class, Survey.class, ThisProcess.class, Transport.class)
+    List.of(Answer.class, Attempt.class, Backoff.class, Batch.class, BatchSupport.class,
+        DistributedLock.class, Grant.class, HoldfastException.class, Json.class, Leader.class,
+        LeaderLoop.class, LeaderObserver.class, LeaderTerm.class, LeaderWork.class, Lease.class,
+        LockInfo.class, LockLostException.class, LockedWork.class, LostLockWatch.class,
+        Messages.class, NearbyStart.class, Outage.class, Pace.class, Race.class, Reads.class,
+        Renewal.class, Request.class, Scheduler.class, Session.class, Survey.class,
+        ThisProcess.class, Transport.class)
         .forEach(Class::getNestMembers);
   }
 
@@ -93,7 +94,9 @@ final class Cell {
   /** Binds the client permanently to this cell. Fails if the endpoints also lead to another. */
   CompletableFuture<Void> confirm(String found, Scope caller) {
     if (survey == null || survey.isCompletedExceptionally()) {
-      survey = Survey.run(this, found).thenRun(() -> id = found); // it outlives a cancelled caller
+      // The survey continues if the caller gives up.
+      survey = Survey.run(this, found).thenCompose(agreeing -> NearbyStart.run(this, agreeing))
+          .thenRun(() -> id = found);
     }
     return caller.bound(survey).thenCompose(done -> checkId(found) == null
         ? CompletableFuture.completedFuture(null)
@@ -102,6 +105,6 @@ final class Cell {
   }
 
   private CompletableFuture<Answer> race(Request request, Scope caller) {
-    return new Scope(caller, scope).run(new Race(router, request)::run);
+    return new Scope(caller, scope).run(new Race(router, request, caller.limitMs())::run);
   }
 }

@@ -24,7 +24,6 @@ final class Connections {
   private final LeaderHint hint;
   private final Map<String, Transport> transports = new HashMap<>(); // keyed by Endpoint.tlsName
   private final Set<Attempt> underWay = new HashSet<>();
-  private long respondedAtMs = Long.MIN_VALUE;
   private volatile long servedAtMs = Long.MIN_VALUE; // when a response showed that the cell works
   private boolean isClosed;
 
@@ -58,11 +57,12 @@ final class Connections {
   }
 
   /**
-   * Drops the idle connections after an overdue attempt, because they may be dead too. Keeps them
-   * if a response has arrived since the attempt was sent, or if our own HTTP threads are behind.
+   * Drops the idle connections after an overdue attempt, because they may be dead too, or lead to a
+   * node that is cut off. Keeps them if a usable response has arrived since the attempt was sent,
+   * or if our own HTTP threads are behind.
    */
   void reconnectAfter(Attempt overdue) {
-    if (respondedAtMs <= overdue.sentMs && !workers.isBehind()) {
+    if (servedAtMs <= overdue.sentMs && !workers.isBehind()) {
       // At the thread limit, keep the old transport. Its replacement would need a new thread.
       retire(each -> each.mayHaveIdleConnections() && Threads.canStart());
     }
@@ -73,6 +73,10 @@ final class Connections {
     Transport transport = transports.get(target.endpoint().tlsName);
     return target.endpoint().usesTls() && underWay.size() >= FEW_ATTEMPTS && workers.isBehind()
         && (transport == null || !transport.mayHaveIdleConnections());
+  }
+
+  void noteServed() {
+    servedAtMs = Clock.nowMs();
   }
 
   void closeIdle() {
@@ -107,10 +111,9 @@ final class Connections {
           : new IOException(attempt.target + ": " + HoldfastException.describe(error), error));
       return;
     }
-    respondedAtMs = Clock.nowMs();
     // A batch has status 200 even if all its changes have failed.
     if (response.status() < 500 && !attempt.request.body.containsKey("changes")) {
-      servedAtMs = respondedAtMs;
+      noteServed();
     }
     hint.onResponse(attempt.target, response);
     try {

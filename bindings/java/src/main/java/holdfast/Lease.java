@@ -198,6 +198,9 @@ final class Lease {
 
   /** Sends a request, which also renews the lease. "queued" doesn't count as an error. */
   private CompletableFuture<Answer> ask(Request request, Scope caller) {
+    if (!request.path.endsWith("/acquire")) {
+      request.freesUntilMs = this::deadlineMs;
+    }
     Set<String> known = Set.copyOf(tokens);
     return new Scope(scope, caller).run(own -> cell.ask(request, own)).thenCompose(answer -> {
       HoldfastException error = answer.error();

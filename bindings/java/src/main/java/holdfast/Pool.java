@@ -18,6 +18,8 @@ final class Pool {
   private static final long LONGEST_SPARE_MS = 5000;
   // Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
   private static final long WITHDRAW_WITHIN_MS = 5000;
+  // This long before close() gives up, it ends the retry delays, for the requests' last attempts.
+  private static final long LAST_CLOSES_FROM_MS = 1500;
 
   private final Cell cell;
   private final Map<Session, Object> open = new HashMap<>(); // with their original TLS contexts
@@ -138,6 +140,9 @@ final class Pool {
     isClosed = true;
     List.copyOf(open.keySet()).forEach(this::discard);
     var all = CompletableFuture.allOf(deletions.toArray(new CompletableFuture<?>[0]));
+    Future<?> lastCloses =
+        Loop.after(Cell.CLOSE_WITHIN_MS - LAST_CLOSES_FROM_MS, cell.router.delay::endAll);
+    cell.scope.onEnd(() -> lastCloses.cancel(false));
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(scope -> scope.bound(all))
         .exceptionally(expires -> null).thenRun(cell::close);
   }

@@ -1,6 +1,8 @@
 package holdfast;
 
 import holdfast.Endpoint.Target;
+import java.net.ConnectException;
+import java.net.UnknownHostException;
 import java.security.cert.CertificateException;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -29,22 +31,27 @@ final class Race {
   private final CompletableFuture<Answer> result = new CompletableFuture<>();
   private final Map<Target, Throwable> failures = new HashMap<>();
   private final Set<Attempt> underWay = new HashSet<>();
+  private final Backoff backoff;
   private Attempt latest;
+  private Attempt overdue; // the latest attempt that became overdue
+  private boolean isDelayed; // the timer waits for the backoff
   private int pauses;
   private int rejections;
   private boolean awaitsLateAnswer;
   private Future<?> timer = CompletableFuture.completedFuture(null);
 
-  Race(Router router, Request request) {
+  Race(Router router, Request request, long limitMs) {
     this.router = router;
     this.request = request;
     attemptTimeoutMs = Pace.attemptTimeoutMs(request.ttlMs);
+    backoff = new Backoff(router.delay, request, limitMs, this::onDelayEnded);
   }
 
   /** The caller must end the scope, at the latest when it has the result. */
   CompletableFuture<Answer> run(Scope scope) {
     scope.onEnd(() -> {
       timer.cancel(false);
+      backoff.forget();
       router.pollThrottle.onFinished(request);
       if (!result.isDone() && latest != null && latest.isUnderWay() && request.followsHint()) {
         router.hint.dropIfAt(latest.target);
@@ -70,10 +77,15 @@ final class Race {
       beginAfter(Workers.SLOW_MS);
       return;
     }
-    if (latest != null && latest.isUnderWay()) {
+    if (latest != null && latest.isUnderWay() && latest != overdue) {
       router.outage.noteSilence(latest.target);
+      overdue = latest;
+      backoff.doubleAfter(latest, true);
     }
     reportOverdue();
+    if (waitsForBackoff()) {
+      return;
+    }
     boolean isRetry = previous() != null;
     // The first retry of a batched change isn't charged to the retry budget. Otherwise the changes
     // of one lost batch would exhaust the budget.
@@ -101,6 +113,26 @@ final class Race {
         onAnswer(attempt, answer);
       }
     });
+  }
+
+  /** Returns true if it has postponed the next attempt until the end of the backoff's delay. */
+  private boolean waitsForBackoff() {
+    boolean wasDelayed = isDelayed;
+    isDelayed = Clock.nowMs() < backoff.untilMs;
+    if (isDelayed) {
+      beginAfter(backoff.untilMs - Clock.nowMs());
+    } else if (wasDelayed && latest == overdue) {
+      // A slow 503 may have returned its connection to the pool during the delay. A load balancer
+      // would route the retry to the same node, which may be cut off.
+      router.connections.reconnectAfter(overdue);
+    }
+    return isDelayed;
+  }
+
+  private void onDelayEnded() {
+    if (isDelayed) {
+      beginAfter(backoff.untilMs - Clock.nowMs());
+    }
   }
 
   /** Returns the attempt that the next one retries, or null. A hinted attempt doesn't count. */
@@ -203,7 +235,7 @@ final class Race {
       return;
     }
     if (error == Batch.REFUSED) {
-      if (attempt == latest) {
+      if (attempt == latest && attempt != overdue) {
         latest = null; // the batch was rejected unprocessed, so start over
         begin();
       }
@@ -214,7 +246,10 @@ final class Race {
       router.pollThrottle.onLackOfDescriptors(request);
     }
     failures.put(attempt.target, error);
-    if (attempt == latest) {
+    if (attempt == latest && attempt != overdue) {
+      if (countsForBackoff(error)) {
+        backoff.doubleAfter(attempt, false);
+      }
       beginAfter(attempt.isHinted ? 0 : Pace.pauseMs(pauses++, attemptTimeoutMs));
     }
     // Fail at once if TLS was rejected and no address has responded, since retrying won't help.
@@ -224,6 +259,23 @@ final class Race {
       all.stream().filter(Race::isTlsRefusal).findFirst().filter(why -> !takeRejectionRetry())
           .ifPresent(why -> result.completeExceptionally(router.unavailable(why)));
     }
+  }
+
+  /**
+   * False for a failure that has cost no node anything, and for a rejection that the request
+   * reports after a few retries, because the caller is waiting for that.
+   */
+  private boolean countsForBackoff(Throwable error) {
+    boolean isRejected =
+        error instanceof HoldfastException || request.failsOnTls && isTlsRefusal(error);
+    return error != Attempt.HUNG_UP && !isUnconnected(error) && !isRejected;
+  }
+
+  /** True if an attempt failed before it had a connection, as when that is refused. */
+  private static boolean isUnconnected(Throwable error) {
+    return error != null && (error instanceof ConnectException
+        || error instanceof UnknownHostException || Transport.lacksDescriptors(error)
+        || isUnconnected(error.getCause()));
   }
 
   /** True for a rejected handshake, not an interrupted one. Only the message shows which. */

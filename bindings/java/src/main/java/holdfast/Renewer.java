@@ -80,6 +80,14 @@ final class Renewer {
     wakeBy(lease.renewAtMs);
   }
 
+  /** Sends the next renewals there, and connects now, so that they don't wait for a handshake. */
+  void moveTo(Target target) {
+    if (!target.equals(connected) && !isClosed) {
+      connected = null;
+      leases.stream().findFirst().ifPresent(lease -> probe(target, lease, true));
+    }
+  }
+
   void wakeBy(long atMs) {
     long nowMs = Clock.nowMs();
     long ms = Math.min(Math.max(atMs - nowMs, SHORTEST_SLEEP_MS), LONGEST_SLEEP_MS);
@@ -270,8 +278,9 @@ final class Renewer {
     renewal.isAnswered = true;
     answeredAtMs = Clock.nowMs();
     width = USUAL_WIDTH;
-    connected = renewal.attempt.target;
-    router.onAnswer(renewal.attempt, true);
+    if (router.onAnswer(renewal.attempt, true)) {
+      connected = renewal.attempt.target;
+    }
     router.stopYielding();
     if (renewal.isProbe && !renewal.isBatch) {
       address.onOnlySingleAnswered();

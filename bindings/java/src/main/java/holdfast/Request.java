@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.LongSupplier;
 
 /** A request, with the timeouts and checks that apply to its attempts. */
 final class Request {
@@ -35,6 +36,12 @@ final class Request {
    * others, and may go directly to the leader that a Holdfast-Leader header has named.
    */
   boolean beginsChange;
+
+  /**
+   * The lease's deadline, for the requests that release locks, cancel an acquire or close a
+   * session. Other clients may be waiting for them, so they don't back off until then.
+   */
+  LongSupplier freesUntilMs;
 
   /** Receives the discarded responses. It is set only for a request that opens a session. */
   Consumer<Answer> unused;

@@ -32,6 +32,8 @@ final class Router {
 
   final Outage outage;
 
+  final OutageDelay delay = new OutageDelay();
+
   /** The last attempt's error, cleared by a usable response. */
   private volatile Throwable lastFailure;
 
@@ -39,6 +41,7 @@ final class Router {
   private final Set<Attempt> detached = new LinkedHashSet<>();
   private final Map<Target, Long> renewedAtMs = new HashMap<>();
   private Target preferred;
+  private long startedAtMs = Long.MIN_VALUE;
   private long answeredAtMs = Long.MIN_VALUE;
   private boolean isSilent;
   private boolean hasMetOtherCell; // another cell may have responded since the last success
@@ -97,6 +100,12 @@ final class Router {
     return all.get((movesOn ? at + 1 : at) % all.size());
   }
 
+  /** Makes this the preferred address, whatever earlier attempts return. */
+  void startAt(Target target) {
+    preferred = target;
+    startedAtMs = Clock.nowMs();
+  }
+
   /** Sends a first attempt, to the leader hint if there is one. A change may be batched. */
   Attempt sendFirst(Request request) {
     Target usual = choose(null);
@@ -152,20 +161,29 @@ final class Router {
     return answeredAtMs > attempt.sentMs;
   }
 
-  /** Records a response. Only an address that has renewed a lease becomes the preferred one. */
-  void onAnswer(Attempt attempt, boolean hasRenewed) {
+  /**
+   * Records a response. Only an address that has renewed a lease becomes the preferred one. Returns
+   * true if the attempt's target has.
+   */
+  boolean onAnswer(Attempt attempt, boolean hasRenewed) {
     if (!attempt.isHinted) {
       answeredAtMs = Clock.nowMs();
-      if (hasRenewed) {
-        preferred = attempt.target;
-        renewedAtMs.put(preferred, answeredAtMs);
-      }
     }
+    boolean isPreferred = hasRenewed && !attempt.isHinted && attempt.sentMs >= startedAtMs;
+    if (isPreferred) {
+      preferred = attempt.target;
+      renewedAtMs.put(preferred, answeredAtMs);
+    }
+    if (attempt.carrier != null) {
+      connections.noteServed(); // a batch's status doesn't show that
+    }
+    delay.onAnswer(!attempt.hasMissed);
     isSilent = false;
     hasMetOtherCell = false;
     lastFailure = null;
     outage.clear();
     retries += attempt.hasMissed ? 0 : 1; // only timely responses earn a retry
+    return isPreferred;
   }
 
   void onOverdue(Attempt attempt, Connections pool) {

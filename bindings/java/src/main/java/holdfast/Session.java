@@ -74,6 +74,7 @@ final class Session {
 
   CompletableFuture<Answer> delete(Scope scope) {
     var request = new Request("DELETE", lease.path, Map.of(), lease.terms.ttlMs());
+    request.freesUntilMs = lease::deadlineMs;
     return lease.cell.askInTurn(request, scope).thenCompose(Session::unlessRefused);
   }
 
@@ -116,6 +117,7 @@ final class Session {
 
   private CompletableFuture<Answer> change(String route, Map<String, ?> body, Scope scope) {
     var request = new Request("POST", lease.path + route, body, lease.terms.ttlMs());
+    request.freesUntilMs = lease::deadlineMs;
     return lease.cell.ask(request, scope).thenCompose(Session::unlessRefused);
   }
 

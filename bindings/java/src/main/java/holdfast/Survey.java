@@ -1,6 +1,7 @@
 package holdfast;
 
 import java.io.IOException;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CancellationException;
@@ -22,7 +23,7 @@ final class Survey {
   private final String id;
   private final Router router;
   private final List<Endpoint.Target> targets;
-  private int agreeing;
+  private final List<Endpoint.Target> agreeing = new ArrayList<>();
 
   private Survey(String id, Router router) {
     this.id = id;
@@ -30,8 +31,8 @@ final class Survey {
     targets = router.targets();
   }
 
-  /** Runs a survey. The future fails if an address reports a cell other than this one. */
-  static CompletableFuture<Void> run(Cell cell, String id) {
+  /** Returns the addresses that report this cell. The future fails if one reports another. */
+  static CompletableFuture<List<Endpoint.Target>> run(Cell cell, String id) {
     var lookups = CompletableFuture.allOf(cell.router.endpoints.stream()
         .map(each -> each.resolved).toArray(CompletableFuture<?>[]::new));
     return cell.within(WITHIN_MS, cell.scope).run(scope -> scope.bound(lookups))
@@ -52,13 +53,13 @@ final class Survey {
         + ": stop the unwanted cell, or make a new client if the cell was replaced";
   }
 
-  private CompletableFuture<Void> askAll(Scope scope) {
+  private CompletableFuture<List<Endpoint.Target>> askAll(Scope scope) {
     if (targets.size() == 1) {
-      return CompletableFuture.completedFuture(null);
+      return CompletableFuture.completedFuture(List.of());
     }
     return CompletableFuture.allOf(targets.stream()
-        .map(target -> ask(target, scope).thenCompose(status -> judge(status, scope)))
-        .toArray(CompletableFuture<?>[]::new));
+        .map(target -> ask(target, scope).thenCompose(status -> judge(target, status, scope)))
+        .toArray(CompletableFuture<?>[]::new)).thenApply(done -> agreeing);
   }
 
   private CompletableFuture<Answer> ask(Endpoint.Target target, Scope scope) {
@@ -68,14 +69,17 @@ final class Survey {
         && router.checkFamily(got.text("cell")) == null ? got : Answer.EMPTY);
   }
 
-  private CompletableFuture<Void> judge(Answer status, Scope scope) {
+  private CompletableFuture<Void> judge(Endpoint.Target target, Answer status, Scope scope) {
     String shown = status.text("cell");
     if (!shown.isEmpty() && !shown.equals(id)) {
       var error = HoldfastException.unavailable(new IOException(twoCells(id, shown)));
       scope.end(error);
       return CompletableFuture.failedFuture(error);
     }
-    if (!shown.isEmpty() && 2 * ++agreeing > targets.size()) {
+    if (!shown.isEmpty()) {
+      agreeing.add(target);
+    }
+    if (!shown.isEmpty() && 2 * agreeing.size() > targets.size()) {
       scope.endAfter(AFTER_A_MAJORITY_MS, CancellationException::new);
     } else if (status.list("nodes").size() >= targets.size()) {
       scope.endAfter(WITH_MEMBERS_MS, CancellationException::new);

@@ -1,0 +1,100 @@
+package holdfast
+
+import (
+	"errors"
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	longestDelay = 8 * time.Second
+	// How long after a failed attempt other requests inherit its delay. It exceeds longestDelay.
+	delayLasts = 10 * time.Second
+	// A lease with a short TTL can expire in a normal failover, which must not delay the retries.
+	usualFailover = time.Second
+	// A call's delay ends lastAttemptsFrom before its time limit, and is then at most
+	// lastAttemptsEvery. That leaves time for a second address, in case the first one is hung.
+	lastAttemptsFrom  = time.Second
+	lastAttemptsEvery = 600 * time.Millisecond
+)
+
+// outageDelay is the longest retry delay of a client's requests since the cell last responded.
+// Requests inherit it. Otherwise a loop that starts new requests, as Lead does, would reset it.
+type outageDelay struct {
+	mutex    sync.Mutex
+	delay    time.Duration
+	raisedAt time.Duration
+	ended    chan struct{} // closed when all delays end; nil unless a request waits for that
+}
+
+// raise returns the longer of the given and the shared delay, and makes it the shared one.
+func (o *outageDelay) raise(delay time.Duration) (_ time.Duration, ended <-chan struct{}) {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	if now() < o.raisedAt+delayLasts {
+		delay = longer(delay, o.delay)
+	}
+	if o.delay, o.raisedAt = delay, now(); o.ended == nil {
+		o.ended = make(chan struct{})
+	}
+	return delay, o.ended
+}
+
+// noteAnswer ends the requests' current delays only after a timely response, because their retries
+// would slow down an overloaded cell further.
+func (o *outageDelay) noteAnswer(isTimely bool) {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	if o.delay = 0; isTimely && o.ended != nil {
+		close(o.ended)
+		o.ended = nil
+	}
+}
+
+func (o *outageDelay) endAll() { o.noteAnswer(true) }
+
+// backoff slows down the retries of one request in an outage. Each retry may cost a node a TLS
+// handshake, and the handshakes of many clients would keep the cell from recovering.
+type backoff struct {
+	delay time.Duration
+	until time.Duration   // no attempt starts before this time
+	ended <-chan struct{} // from outageDelay.raise; nil while delay is 0
+}
+
+// backOff doubles the delay after an attempt that is overdue or has failed. The delay takes effect
+// once it exceeds the attempt timeout, so the first retries, which a failover needs, don't wait.
+func (r *race) backOff(t *attempt, isOverdue bool) {
+	if t.isHinted || r.frees != nil && now() < r.frees.currentDeadline() {
+		return
+	}
+	timeout, least := attemptTimeout(r.ttl), firstPause
+	if isOverdue {
+		least = timeout / 8
+	}
+	if r.frees != nil { // the expired lease's renewals have been failing for over half its TTL
+		least = longer(least, r.ttl/2-usualFailover)
+	}
+	b := &r.backoff
+	b.delay, b.ended = r.cell.delay.raise(shorter(longer(2*b.delay, least), longestDelay))
+	if b.delay <= timeout {
+		return
+	}
+	b.until = t.sent + jitter(b.delay)
+	if limit, isLimited := r.caller.Deadline(); isLimited {
+		lastAt := now() + timeUntil(limit) - lastAttemptsFrom
+		b.until = shorter(b.until, longer(lastAt, t.sent+lastAttemptsEvery))
+	}
+}
+
+// end starts over. The jitter keeps all requests from retrying at once.
+func (b *backoff) end(ttl time.Duration) {
+	*b = backoff{until: shorter(b.until, now()+jitter(attemptTimeout(ttl)))}
+}
+
+// isUnconnected reports whether an attempt failed before it had a connection, as when that is
+// refused. Such an attempt costs no node anything.
+func isUnconnected(err error) bool {
+	var network *net.OpError
+	return errors.As(err, &network) && network.Op == "dial"
+}

@@ -1,0 +1,107 @@
+// Slows down the retries in an outage. Each retry may cost a node a TLS handshake, and the
+// handshakes of many clients would keep the cell from recovering.
+"use strict";
+
+const { now } = require("./clock.js");
+const { FIRST_PAUSE_MS, attemptTimeoutMs, jitter } = require("./pace.js");
+
+const LONGEST_DELAY_MS = 8000;
+// How long after a failed attempt other requests inherit its delay. It exceeds LONGEST_DELAY_MS.
+const DELAY_LASTS_MS = 10000;
+// A lease with a short TTL can expire in a normal failover, which must not delay the retries.
+const USUAL_FAILOVER_MS = 1000;
+// A call's delay ends LAST_ATTEMPTS_FROM_MS before its time limit, and is then at most
+// LAST_ATTEMPTS_EVERY_MS. That leaves time for a second address, in case the first one is hung.
+const LAST_ATTEMPTS_FROM_MS = 1000;
+const LAST_ATTEMPTS_EVERY_MS = 600;
+
+/**
+ * The longest retry delay of a client's requests since the cell last responded. Requests inherit
+ * it. Otherwise a loop that starts new requests, as lead() does, would reset it.
+ */
+class OutageDelay {
+  constructor() {
+    /** @type {Set<Backoff>} those with a delay */
+    this.backoffs = new Set();
+    this._delayMs = 0;
+    this._raisedAt = -Infinity;
+  }
+
+  /**
+   * Returns the longer of the given and the shared delay, and makes it the shared one.
+   * @param {number} delayMs
+   */
+  raise(delayMs) {
+    const sharedMs = now() < this._raisedAt + DELAY_LASTS_MS ? this._delayMs : 0;
+    [this._delayMs, this._raisedAt] = [Math.max(delayMs, sharedMs), now()];
+    return this._delayMs;
+  }
+
+  /**
+   * Ends the requests' current delays only after a timely response, because their retries would
+   * slow down an overloaded cell further.
+   * @param {boolean} isTimely
+   */
+  onAnswer(isTimely) {
+    this._delayMs = 0;
+    if (isTimely) this.endAll();
+  }
+
+  endAll() {
+    for (const backoff of this.backoffs) backoff.end();
+  }
+}
+
+/** The retry delay of one request. */
+class Backoff {
+  /**
+   * @param {OutageDelay} shared
+   * @param {import("./race.js").Request} request
+   * @param {number} limit when the call gives up, or Infinity
+   * @param {(until: number) => void} onEnd is called when the delay ends early
+   */
+  constructor(shared, request, limit, onEnd) {
+    /** No attempt starts before this time. */
+    this.until = -Infinity;
+    this._shared = shared;
+    this._request = request;
+    this._limit = limit;
+    this._onEnd = onEnd;
+    this._delayMs = 0;
+  }
+
+  /**
+   * Doubles the delay after an attempt that is overdue or has failed. The delay takes effect once
+   * it exceeds the attempt timeout, so the first retries, which a failover needs, don't wait.
+   * @param {import("./connections.js").Attempt} attempt
+   * @param {boolean} isOverdue
+   */
+  double({ sent, isHinted }, isOverdue) {
+    const { ttlMs, frees } = this._request;
+    if (isHinted || (frees && now() < frees.deadline)) return;
+    const timeoutMs = attemptTimeoutMs(ttlMs);
+    let leastMs = isOverdue ? timeoutMs / 8 : FIRST_PAUSE_MS;
+    // An expired lease's renewals have been failing for over half its TTL.
+    if (frees) leastMs = Math.max(leastMs, ttlMs / 2 - USUAL_FAILOVER_MS);
+    this._delayMs =
+      this._shared.raise(Math.min(Math.max(2 * this._delayMs, leastMs), LONGEST_DELAY_MS));
+    this._shared.backoffs.add(this);
+    if (this._delayMs <= timeoutMs) return;
+    this.until = Math.min(sent + jitter(this._delayMs),
+      Math.max(this._limit - LAST_ATTEMPTS_FROM_MS, sent + LAST_ATTEMPTS_EVERY_MS));
+  }
+
+  /** Starts over. The jitter keeps all requests from retrying at once. */
+  end() {
+    this.forget();
+    this._delayMs = 0;
+    this.until = Math.min(this.until, now() + jitter(attemptTimeoutMs(this._request.ttlMs)));
+    this._onEnd(this.until);
+  }
+
+  forget() {
+    this._shared.backoffs.delete(this);
+  }
+}
+
+module.exports = { Backoff, OutageDelay };
