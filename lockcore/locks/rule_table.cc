@@ -80,6 +80,10 @@ void RuleTable::set(RuleRow row) {
       boundaries_.insert(std::move(boundary));
     }
   }
+  if (row.key.prefix.empty()) {
+    banned_.erase(row.key.who);
+    if (row.right == Right::kNone) banned_.insert(row.key.who);
+  }
   RuleRow& place = by_prefix_[row.key.prefix][row.key.who];
   place = std::move(row);
 }
@@ -88,6 +92,7 @@ void RuleTable::remove(const base::RuleKey& key) {
   HF_ASSERT(find(key) != nullptr);
   changed_.try_emplace(key, true);
   named_.erase(named_.find(key.who));
+  if (key.prefix.empty()) banned_.erase(key.who);
   for (const std::string& boundary : boundaries_of(key.prefix)) {
     boundaries_.erase(boundaries_.find(boundary));
   }
@@ -143,16 +148,12 @@ const RuleRow* RuleTable::rule_at(std::string_view prefix, const Principal& who)
 }
 
 const RuleRow* RuleTable::ban_for(std::string_view who) const {
-  const auto rules = by_prefix_.find(std::string_view());
-  if (rules == by_prefix_.end()) return nullptr;
-  const auto rule = rules->second.find(who);
-  return rule != rules->second.end() && rule->second.right == Right::kNone ? &rule->second
-                                                                           : nullptr;
+  return banned_.contains(who) ? find({"", std::string(who)}) : nullptr;
 }
 
 // A4: `none` at "" is a ban, which overrides all other rules, unless it is the rule for everybody.
 const RuleRow* RuleTable::ban_of(const Principal& who) const {
-  if (!who.is_named() || who.local_admin) return nullptr;
+  if (banned_.empty() || !who.is_named() || who.local_admin) return nullptr;
   if (HF_MUTANT(ban_is_a_plain_rule)) return nullptr;
   if (const RuleRow* ban = ban_for(who.certificate)) return ban;
   for (const std::string& group : who.groups) {

@@ -60,6 +60,7 @@ class RuleTable {
   std::map<std::string, RulesOfPrefix, std::less<>> by_prefix_;
   std::multiset<std::string, std::less<>> named_;       // the `who` of each rule
   std::multiset<std::string, std::less<>> boundaries_;  // where each prefix begins and ends
+  std::set<std::string, std::less<>> banned_;           // the `who` of each `none` at ""
   std::map<base::RuleKey, bool> changed_;               // the value: whether state.db has the rule
 };
 
@@ -73,7 +74,7 @@ class Rights {
   bool may_read(std::string_view name) const { return may(base::Right::kRead, name); }
   bool is_admin() const { return may(base::Right::kAdmin, ""); }
   bool has_name_of(const base::Owner& owner) const;
-  bool is_owner(const base::Owner& owner) const { return is_admin() || has_name_of(owner); }
+  bool is_owner(const base::Owner& owner) const { return has_name_of(owner) || is_admin(); }
 
   // These functions return an error that names the missing permission and the rule, or nullopt.
   Refusal refuse(base::Right right, std::string_view name) const;

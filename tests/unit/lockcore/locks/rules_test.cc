@@ -101,6 +101,28 @@ TEST_CASE("rules: verdicts, and walks that skip hidden names, agree with a scan"
   }
 }
 
+TEST_CASE("rules: the index of bans agrees with the rules as they are set, changed and removed") {
+  const Principal who{.name = "alice", .groups = {"@staff"}, .certificate = "cert:1"};
+  const std::array<std::string, 4> by_precedence{"cert:1", "@staff", "alice", "@tls:any"};
+  base::Random random(7);
+  RuleTable table;
+  for (int step = 0; step < 2000; ++step) {
+    const base::RuleKey key{random.chance(0.7) ? "" : "a/",
+                            random.chance(0.2) ? "*" : by_precedence[random.below(4)]};
+    if (table.find(key) != nullptr && random.chance(0.4)) {
+      table.remove(key);
+    } else {
+      table.set({key, static_cast<Right>(random.below(4))});
+    }
+    const base::RuleRow* first_ban = nullptr;
+    for (const std::string& named : by_precedence) {
+      const base::RuleRow* rule = table.find({"", named});
+      if (first_ban == nullptr && rule != nullptr && rule->right == Right::kNone) first_ban = rule;
+    }
+    REQUIRE(table.ban_of(who) == first_ban);
+  }
+}
+
 TEST_CASE_FIXTURE(RuledTable, "rules: a retry gets its first answer, though the right is gone") {
   // Why: A6. A refusal would say "no effect" of a lock that was granted.
   const Acquire acquire{alice.open(), {1}, {}, {{"a/x"}}};
