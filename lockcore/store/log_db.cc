@@ -888,6 +888,10 @@ void LogDb::checkpoint() {
   impl_->checkpoint();
 }
 
+void LogDb::begin_wal() {
+  impl_->write({});
+}
+
 void LogDb::close() {
   impl_->close();
 }

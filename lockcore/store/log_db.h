@@ -65,6 +65,9 @@ class LogDb {
   static constexpr uint64_t kWalBytes = 4 * 1024 * 1024;
   uint64_t wal_bytes() const;
   void checkpoint();
+  // The first transaction after a checkpoint syncs three times: the WAL's header, its frames and
+  // the mark. This makes an empty one, so that the next write() syncs once. It throws like write().
+  void begin_wal();
   // Copies everything into the main file, which then says that it needs no WAL. The last call; who
   // doesn't make it loses nothing as long as the files stay together.
   void close();

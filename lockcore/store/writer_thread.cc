@@ -22,8 +22,9 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 // log.db's WAL is copied back when nothing waits, at the latest at LogDb::kWalBytes: a checkpoint
-// holds up commits for as long as it takes to write that much.
-constexpr uint64_t kIdleCheckpointBytes = 256 * 1024;
+// holds up commits for as long as it takes to write that much. Even an idle checkpoint delays a
+// commit that arrives during it, so fewer than one commit in a hundred should be followed by one.
+constexpr uint64_t kIdleCheckpointBytes = LogDb::kWalBytes / 2;
 constexpr auto kIdleTime = std::chrono::milliseconds(50);
 constexpr uint64_t kClosingBytes = 64 * 1024 * 1024;  // of state.db's WAL
 // While rows of the log are looked at: between two slices, none of which holds up a commit by much.
@@ -75,6 +76,10 @@ class Queue {
   }
   void close() {
     change([&] { closed_ = true; });
+  }
+  bool is_idle() {
+    const std::lock_guard lock(mutex_);
+    return !closed_ && work_.empty();
   }
   enum class Taken { kWork, kIdle, kClosed };
   // Swaps the queued work into `work`, which must be empty: both sides keep their buffers. Waits
@@ -213,7 +218,15 @@ struct WriterThreads::Impl {
       // Not after each transaction: since Linux 6.13 a file whose times were looked at has its
       // inode changed by the next write, and with that fdatasync writes one block more.
       log_bytes = log->bytes();
+      if (taken == Taken::kIdle) begin_wal_if_idle();
     }
+  }
+
+  // Nothing depends on this write, so it must not delay one that arrived during the checkpoint. Nor
+  // may it terminate the node (P11) by filling the disk, where even overwriting can need space.
+  void begin_wal_if_idle() {
+    const bool is_short = space && space->space().is_short;
+    if (!is_short && log_queue.is_idle()) log->begin_wal();
   }
 
   void do_log_work(LogWork& work) {

@@ -222,3 +222,52 @@ TEST_CASE("under fire: from any operation on the disk is full") {
 TEST_CASE("under fire: any read comes short, once") {
   fail_each_operation(Fault::kShortRead);
 }
+
+TEST_CASE("under fire: no moment or operation of beginning a WAL while idle loses anything") {
+  // The other cases only sample the script, and this write has few operations.
+  const auto begin_wal = [](FaultDisk& disk, Expected& expected, const auto& before) {
+    ScriptedNode node(disk, expected);
+    node.start();
+    node.found();
+    node.promise(1);
+    node.accept(4, 3'000);
+    node.checkpoint_log();
+    before();
+    return refusal_of([&] {
+      node.begin_wal();
+      node.accept(1, 50);
+    });
+  };
+  std::vector<Moment> moments;
+  {
+    FaultDisk disk;
+    Expected expected;
+    const auto note = [&] { moments.push_back({disk.image(), expected}); };
+    REQUIRE_FALSE(begin_wal(disk, expected, [&] { disk.before_change(note); }).thrown);
+  }
+  CHECK(moments.size() > 10);
+  base::Random random(11);
+  for (size_t i = 0; i < moments.size(); ++i) {
+    CAPTURE(i);
+    for (const Keep keep : {Keep::kNothing, Keep::kEverything, Keep::kSectors, Keep::kBlocks}) {
+      DiskImage image = moments[i].image;
+      image.lose_power(keep, random);
+      CHECK(restart(std::move(image), moments[i].expected) == "");
+    }
+    CHECK(restart(moments[i].image, moments[i].expected) == "");
+    lose_files(moments[i], {"/log.db-wal"}, i);
+  }
+  for (const Fault fault : {Fault::kOnce, Fault::kForever, Fault::kTorn, Fault::kFull}) {
+    for (uint64_t n = 1;; ++n) {
+      CAPTURE(n);
+      FaultDisk disk;
+      Expected expected;
+      const Refused refused = begin_wal(disk, expected, [&] { disk.fail_at(n, fault); });
+      CHECK(refused.thrown == disk.has_failed());
+      // The WAL is preallocated, so it needs no space.
+      if (fault == Fault::kFull) CHECK_FALSE(refused.thrown);
+      if (!refused.thrown) break;
+      CHECK(restart(disk.image(), expected) == "");
+    }
+  }
+}

@@ -181,6 +181,7 @@ int FaultDisk::resize(size_t inode, uint64_t size) {
 }
 
 int FaultDisk::sync(size_t inode) {
+  ++syncs_;
   const int error = fails(Operation::kChange);
   if (error != 0) {
     give_up(image_.inodes[inode]);

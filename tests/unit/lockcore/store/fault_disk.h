@@ -37,6 +37,7 @@ class FaultDisk final : public store::FileSystem {
   void fail_at(uint64_t n, Fault fault);
   void fail_never();
   bool has_failed() const { return has_failed_; }  // since fail_at()
+  uint64_t syncs() const { return syncs_; }        // of files, since the disk was made
   // From now on nothing grows beyond so many bytes of all files together; 0: there is no end.
   void set_capacity(uint64_t bytes) { capacity_ = bytes; }
   // Called before every operation that changes the disk or what of it is durable: what a crash at
@@ -85,6 +86,7 @@ class FaultDisk final : public store::FileSystem {
 
   DiskImage image_;
   uint64_t capacity_ = 0;
+  uint64_t syncs_ = 0;
   std::set<std::string> held_;
   std::function<void()> before_change_;
   uint64_t countdown_ = 0;  // 0: no fault to come

@@ -1,6 +1,7 @@
 // log.db: what was written is what the next start finds.
 #include <doctest/doctest.h>
 
+#include "tests/unit/lockcore/store/fault_disk.h"
 #include "tests/unit/lockcore/store/samples.h"
 #include "tests/unit/lockcore/store/temp_dir.h"
 
@@ -154,4 +155,20 @@ TEST_CASE("log.db: a checkpoint empties the WAL, whose file keeps its size") {
   write_one(*log, entry_write(2, "b"));
   CHECK(log->wal_bytes() < 50'000);
   CHECK(wal_size() == preallocated);
+}
+
+TEST_CASE("log.db: the first write after a checkpoint syncs once if the WAL was begun for it") {
+  FaultDisk disk;
+  store::LogDb log("/node", base::NodeId{1}, kIncarnation, "boot", disk);
+  const auto syncs_of_write = [&](uint64_t slot) {
+    const uint64_t before = disk.syncs();
+    write_one(log, entry_write(slot, "value"));
+    return disk.syncs() - before;
+  };
+  log.checkpoint();
+  CHECK(syncs_of_write(1) == 3);
+  CHECK(syncs_of_write(2) == 1);
+  log.checkpoint();
+  log.begin_wal();
+  CHECK(syncs_of_write(3) == 1);
 }

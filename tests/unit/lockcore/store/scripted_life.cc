@@ -251,6 +251,15 @@ void ScriptedNode::checkpoint_log() {
   log_->checkpoint();
 }
 
+void ScriptedNode::begin_wal() {
+  try {
+    log_->begin_wal();
+  } catch (const store::StoreError&) {
+    expect_refusal([&] { write_one(*log_, {}); });
+    throw;
+  }
+}
+
 void ScriptedNode::checkpoint_state() {
   state_->state().checkpoint();
 }
@@ -344,6 +353,7 @@ const std::vector<Step>& script() {
       {"accepts after it", [](Node& node) { node.accept(3, 3'000); }},
       {"record after it", [](Node& node) { node.record(9); }},
       {"second checkpoint of the log", [](Node& node) { node.checkpoint_log(); }},
+      {"the next WAL is begun while idle", [](Node& node) { node.begin_wal(); }},
       {"second checkpoint of the state", [](Node& node) { node.checkpoint_state(); }},
       {"last accept", [](Node& node) { node.accept(1, 9'000); }},
       {"last record", [](Node& node) { node.record(10); }},

@@ -59,6 +59,7 @@ class ScriptedNode {
   void hear_of_peers(uint64_t start_count);
   void record(uint64_t slot);
   void checkpoint_log();
+  void begin_wal();
   void checkpoint_state();
   void trim_below(uint64_t slot);  // what is recorded
   void give_snapshot();            // to a node that must find in it what was recorded

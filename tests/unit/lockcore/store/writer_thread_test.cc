@@ -5,8 +5,11 @@
 #include <condition_variable>
 #include <mutex>
 #include <set>
+#include <thread>
 
+#include "lockcore/store/wal_mark.h"
 #include "lockcore/store/writer_thread.h"
+#include "tests/unit/lockcore/store/fault_disk.h"
 #include "tests/unit/lockcore/store/samples.h"
 #include "tests/unit/lockcore/store/temp_dir.h"
 
@@ -18,11 +21,11 @@ namespace {
 // The owner's side: a wake-up that can be waited for, and held back to keep the log thread busy.
 class Owner {
  public:
-  explicit Owner(const std::string& dir) {
+  explicit Owner(const std::string& dir, std::shared_ptr<store::SpaceReserve> space = nullptr) {
     auto log = open_log(dir);
     auto state = open_state(dir);
-    threads = std::make_unique<store::WriterThreads>(dir, std::move(log), std::move(state),
-                                                     [this] { on_wake(); });
+    threads = std::make_unique<store::WriterThreads>(
+        dir, std::move(log), std::move(state), [this] { on_wake(); }, std::move(space));
   }
   ~Owner() { threads.reset(); }  // before what on_wake uses
 
@@ -91,6 +94,35 @@ class Owner {
   bool held_ = false;
   bool stuck_ = false;
 };
+
+template <class Condition>
+bool polls_true(Condition condition) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
+  while (!condition()) {
+    if (std::chrono::steady_clock::now() > deadline) return false;
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  }
+  return true;
+}
+
+// Several times as long as the log thread waits before it counts as idle.
+void stay_idle() {
+  std::this_thread::sleep_for(std::chrono::milliseconds(400));
+}
+
+store::MainMark mark_of_log(const std::string& dir) {
+  const store::WalMarkFile mark(store::FileSystem::real(), dir + "/log.db-mark");
+  return mark.found_main().value_or(store::MainMark{});
+}
+
+// Writes enough for an idle checkpoint. Returns the WAL's number once that checkpoint has started.
+uint64_t cause_idle_checkpoint(Owner& owner, const std::string& dir) {
+  const uint64_t number = mark_of_log(dir).reached + 1;  // a first start ends with a checkpoint
+  owner.threads->write_log(entry_write(1, std::string(store::LogDb::kWalBytes / 2, 'v')));
+  REQUIRE(owner.wait([&] { return owner.written.value == 1; }));
+  REQUIRE(polls_true([&] { return mark_of_log(dir).copied == number; }));
+  return number;
+}
 
 }  // namespace
 
@@ -204,4 +236,39 @@ TEST_CASE("writer threads: after a failure they say why, and nothing more is rep
   CHECK(owner.written == base::WriteId{});
   CHECK(owner.recorded == base::Slot{});
   CHECK(owner.reads.empty());
+}
+
+TEST_CASE("writer threads: an idle log begins its next WAL once, and then writes nothing") {
+  TempDir dir;
+  Owner owner(dir.data());
+  const uint64_t number = cause_idle_checkpoint(owner, dir.data());
+  REQUIRE(polls_true([&] { return mark_of_log(dir.data()).reached > number; }));
+  const auto files = [&] {
+    const std::string path = dir.data() + "/log.db";
+    return read_file(path + "-wal") + read_file(path + "-mark");
+  };
+  const std::string before = files();
+  stay_idle();
+  owner.threads->verify({});  // as a scrub does
+  REQUIRE(owner.wait([&] { return owner.verified.size() == 2; }));
+  stay_idle();
+  CHECK((files() == before));
+  CHECK(mark_of_log(dir.data()).reached == number + 1);
+  CHECK_FALSE(owner.failed);
+}
+
+TEST_CASE("writer threads: on a nearly full disk, only a real write begins the next WAL") {
+  TempDir dir;
+  FaultDisk small;
+  small.set_capacity(8'000'000);
+  small.create("/filler")->allocate(7'900'000);
+  const auto space = std::make_shared<store::SpaceReserve>("/node", small);
+  REQUIRE(space->look().is_short);
+  Owner owner(dir.data(), space);
+  const uint64_t number = cause_idle_checkpoint(owner, dir.data());
+  stay_idle();
+  CHECK(mark_of_log(dir.data()).reached == number);
+  owner.threads->write_log(entry_write(2, "v"));
+  REQUIRE(owner.wait([&] { return owner.written.value == 2; }));
+  CHECK(mark_of_log(dir.data()).reached == number + 1);
 }
