@@ -41,6 +41,7 @@ node::Options node_options(const Config& config) {
   if (config.cluster.size() > 1) options.paxos.cluster = config.cluster;
   options.paxos.heartbeat = config.heartbeat;
   options.paxos.election = config.election;
+  if (config.tls != rpc::TlsMode::kOff) options.paxos.youth = paxos::kYouthWithTls;
   options.paxos.log_slots = config.log_slots;
   options.paxos.log_bytes = config.log_bytes;
   options.paxos.random_seed = random_number();

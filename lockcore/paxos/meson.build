@@ -15,6 +15,7 @@ paxos_sources = files(
   'consensus/roles.cc',
   'consensus/stall_watch.cc',
   'consensus/transfer.cc',
+  'consensus/youth.cc',
   'consensus/write_watch.cc',
   'effects.cc',
   'handlers/election.cc',

@@ -12,6 +12,9 @@
 
 namespace holdfast::paxos {
 
+// Options::youth of a node with TLS: the time that thousands of clients need to reconnect.
+constexpr auto kYouthWithTls = base::Duration::from_ms(30'000);
+
 struct Options {
   base::NodeId self;
   // The feature level of this build. Tests set a lower one to play an older build.
@@ -20,6 +23,8 @@ struct Options {
   std::vector<base::Member> cluster;  // --cluster: ids and addresses, for founding only
   base::Duration heartbeat = base::Duration::from_ms(50);
   base::Duration election = base::Duration::from_ms(500);
+  // For this long after its start, the node lets older voters run first (consensus/youth.h).
+  base::Duration youth;
   // How long the leader defers messages to voters that a commit doesn't need (consensus/fan_out.h).
   // Zero: every message goes to all voters at once.
   base::Duration defer_delay = base::Duration::from_ms(5);

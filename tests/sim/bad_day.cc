@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "lockcore/paxos/options.h"
 #include "tests/sim/promises.h"
 
 namespace holdfast::sim {
@@ -38,7 +39,8 @@ class BadDay {
     if (of_clients < 19) return failure_behind_balancer();
     if (of_clients < 20) return stall_on_busy_host();
     if (of_clients < 21 && random_.chance(0.5)) return second_blip();
-    if (of_clients == 21) cut_off_behind_balancer();
+    if (of_clients == 21) return cut_off_behind_balancer();
+    if (of_clients == 22) random_.chance(0.8) ? failover_after_restarts() : older_voter_hangs();
   }
 
  private:
@@ -355,6 +357,31 @@ class BadDay {
     const int64_t delay_ms = between(400, 490);
     add(FaultKind::kPause, node(0), 0, paused_after_ms);
     add(FaultKind::kFar, 0, delay_ms, far_after_ms);
+  }
+
+  // Restarts the first `count` followers one by one, as a rolling upgrade does. Then the leader
+  // fails, while all nodes are young.
+  void restart_and_fail_over(int64_t nodes, int64_t count) {
+    constexpr int64_t kRestartEveryMs = 3'000;
+    begin(nodes, count * kRestartEveryMs + 12'000);
+    o_.youth_ms = paxos::kYouthWithTls.ms_ceil();
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // the long lease may be lost, and must then expire
+    for (int64_t i = 0; i < count; ++i) {
+      add(FaultKind::kCrash, node(1 + i), 0, i * kRestartEveryMs, 0, between(50, 500));
+    }
+    const FaultKind kind = random_.chance(0.3) ? FaultKind::kCrash : FaultKind::kPause;
+    add(kind, node(0), 0, count * kRestartEveryMs + between(0, 1'000));
+  }
+
+  void failover_after_restarts() {
+    restart_and_fail_over(3, between(0, 2));
+    o_.clean_failover = 1;
+  }
+
+  // The only follower that hasn't restarted can't lead, so one of those that yield to it must.
+  void older_voter_hangs() {
+    restart_and_fail_over(5, 3);
+    add(FaultKind::kStall, node(4));
   }
 
   // The leader's ticks are late again and again. It must resign if its disk hangs, and stay if the

@@ -59,6 +59,7 @@ node::Options Machine::node_options() {
   }
   options.paxos.heartbeat = base::Duration::from_ms(options_.heartbeat_ms_of(id_));
   options.paxos.election = base::Duration::from_ms(options_.election_ms_of(id_));
+  options.paxos.youth = base::Duration::from_ms(options_.youth_ms);
   options.paxos.defer_delay = base::Duration::from_ms(options_.rest_delay_ms);
   options.record_interval = base::Duration::from_ms(options_.record_ms);
   options.effects_per_turn = static_cast<size_t>(options_.effects_per_turn);

@@ -38,6 +38,7 @@ struct Options {
   // Of the nodes.
   int64_t heartbeat_ms = 50;
   int64_t election_ms = 500;
+  int64_t youth_ms = 0;  // paxos::Options::youth
   int64_t rest_delay_ms = 5;
   int64_t level = base::kFeatureLevel.value;  // that their build knows, before it is exchanged
   int64_t newer = 0;  // which founders begin with the newest build: bit 0 is node 1
@@ -163,13 +164,14 @@ struct Options {
   int64_t remote_width = 0;
   int64_t remote_ms = 0;
   int64_t remote_hidden = 0;
-  int64_t remote_holds = 0;   // 1: it has a lock
-  int64_t remote_writes = 0;  // the largest transactions that it has under way at all times
-  int64_t remote_reads = 0;   // the same of the largest pages
-  int64_t late_holders = 0;   // open their sessions during the faults
-  int64_t quitter = 0;        // 1: a job tries a late holder's lock just before, and then ends
-  int64_t returners = 0;      // 1: the programs that meet the stray cell have used the true one
-  int64_t stray = 0;          // while this node is down, a cell of one has its address
+  int64_t remote_holds = 0;    // 1: it has a lock
+  int64_t remote_writes = 0;   // the largest transactions that it has under way at all times
+  int64_t remote_reads = 0;    // the same of the largest pages
+  int64_t late_holders = 0;    // open their sessions during the faults
+  int64_t quitter = 0;         // 1: a job tries a late holder's lock just before, and then ends
+  int64_t returners = 0;       // 1: the programs that meet the stray cell have used the true one
+  int64_t clean_failover = 0;  // 1: the only faults are restarts, and then the leader's failure
+  int64_t stray = 0;           // while this node is down, a cell of one has its address
 
   // One bit for each node whose links follow paxos/link_rules.h. The others play older releases.
   int64_t two_way = 0;

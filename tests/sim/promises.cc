@@ -225,9 +225,11 @@ void Promises::step() {
     is_new |= ballot > ballot_;
     ballot_ = std::max(ballot_, ballot);
   }
+  const int64_t former_leader = leader_;
   if (ballot_) leader_ = static_cast<int64_t>(ballot_.node.value);
   if (now_ms_ < kCalmStartMs + kHoldersReadyMs) return;
   if (now_.voters != before.voters) check_new_voters();
+  if (options_.clean_failover != 0) check_clean_failover(former_leader, is_new);
   const bool is_excused = election_used_ || now_ms_ <= may_elect_until_ms_;
   if (!is_excused && (is_new || (!is_active && now_ms_ > cut_until_ms_))) {
     return world_.fail("the leader steps down, although no other node could do better (G11)");
@@ -296,6 +298,33 @@ void Promises::check_change_is_made(const Fault& asked) {
   const bool can_join = !adds || after.nodes[std::countr_zero(asked.who)].write_ms != kNeverMs;
   if (!can_join || after.next_write_ms() == kNeverMs) return;
   world_.fail("a membership change is refused, although the new majority can write (P9)");
+}
+
+// 0 if the node has run since the bootstrap.
+int64_t Promises::restarted_at_ms(int64_t id) const {
+  int64_t latest_ms = 0;
+  for (const Fault& fault : faults_) {
+    const bool is_its = fault.kind == FaultKind::kCrash && (fault.who & bit_of(id)) != 0;
+    const int64_t end_ms = fault.at_ms + fault.for_ms;
+    if (is_its && end_ms <= now_ms_) latest_ms = std::max(latest_ms, end_ms);
+  }
+  return latest_ms;
+}
+
+// P7: the older follower wins, and the failover takes no longer than one among old nodes may.
+void Promises::check_clean_failover(int64_t former_leader, bool is_new) {
+  if (!is_new) {
+    const bool is_overdue =
+        now_.nodes[leader_].hears == 0 && now_ms_ > cut_since_ms_ + kNoticeMs + kStepMs;
+    if (is_overdue) world_.fail("all followers yield, and that delays the failover (P7)");
+    return;
+  }
+  const int64_t started_ms = restarted_at_ms(leader_);
+  if (now_ms_ >= started_ms + options_.youth_ms) return;
+  for (int64_t id = 1; id <= now_.count; ++id) {
+    if (id == former_leader || restarted_at_ms(id) >= started_ms) continue;
+    return world_.fail("a node that has just restarted wins, although an older one could (P7)");
+  }
 }
 
 bool Promises::is_candidate(int64_t id) const {

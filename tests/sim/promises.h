@@ -66,6 +66,8 @@ class Promises {
   bool is_reconfiguring() const;
   void check_new_voters();
   void check_change_is_made(const Fault& asked);
+  int64_t restarted_at_ms(int64_t id) const;
+  void check_clean_failover(int64_t former_leader, bool is_new);
   bool is_candidate(int64_t id) const;
   bool is_outage(bool has_leader, bool has_changed);
   void note_outage();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lockcore/paxos/options.h"
 #include "tests/sim/bad_day.h"
 #include "tests/sim/schedule.h"
 
@@ -41,6 +42,12 @@ class Stage {
       case 17: return random_.chance(0.3) ? two_leaders_of_one_round() : void();
       default: return;
     }
+  }
+
+  // Call this last, so that the other draws don't depend on it. A short youth ends within the run.
+  void draw_youth() {
+    if (o_.youth_ms != 0 || !random_.chance(0.125)) return;
+    o_.youth_ms = random_.chance(0.5) ? paxos::kYouthWithTls.ms_ceil() : between(500, 5'000);
   }
 
  private:
@@ -277,7 +284,9 @@ class Stage {
 }  // namespace
 
 void draw_scene(Plan& plan) {
-  Stage(plan).draw();
+  Stage stage(plan);
+  stage.draw();
+  stage.draw_youth();
   std::ranges::stable_sort(plan.faults, {}, &Fault::at_ms);
 }
 

@@ -27,7 +27,7 @@ base::Duration ElectionTimer::jitter() {
 // A short delay, randomized so that the nodes don't all probe at the same moment.
 base::Duration ElectionTimer::short_wait() {
   const auto low = static_cast<uint64_t>(election_.ns / 50);
-  const auto high = static_cast<uint64_t>(election_.ns / 5);
+  const auto high = static_cast<uint64_t>(longest_short_wait().ns);
   return {static_cast<int64_t>(random_.between(low, high))};
 }
 
@@ -54,6 +54,7 @@ void ElectionTimer::on_heard(const Peer& from, base::Instant now) {
   heard_until_ = now + std::max(election_, longest_silence_of(from));
   if (HF_MUTANT(slow_beat_unheeded)) heard_until_ = now + election_;
   deadline_ = std::max(heard_until_, slow_until_) + jitter();
+  others_probe_by_ = std::max(heard_until_, slow_until_) + election_;
 }
 
 bool ElectionTimer::hears_leader(base::Instant now) const {
@@ -64,6 +65,15 @@ bool ElectionTimer::hears_leader(base::Instant now) const {
 void ElectionTimer::on_leader_link_closed(base::Instant now) {
   forget_leader();
   deadline_ = std::min(deadline_, now + short_wait());
+  others_probe_by_ = std::min(others_probe_by_, now + longest_short_wait());
+}
+
+// The extra tenth of a timeout lets the other follower's probe finish. It then declines this one's.
+bool ElectionTimer::wait_for_others(base::Instant now) {
+  const base::Instant until = others_probe_by_ + election_ / 10;
+  if (now >= until) return false;
+  deadline_ = until + short_wait();
+  return true;
 }
 
 // A failed probe is retried soon, with backoff. Probes are cheap, and a voter may have said no only

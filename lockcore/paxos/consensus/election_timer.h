@@ -34,6 +34,9 @@ class ElectionTimer {
   bool hears_leader(base::Instant now) const;
   void forget_leader() { heard_from_ = {}; }
   void on_leader_link_closed(base::Instant now);
+  // Moves the deadline behind the latest one that another follower can have drawn for the lost
+  // leader. Returns false, and does nothing, if that follower has had its time.
+  bool wait_for_others(base::Instant now);
   void on_probe_sent(base::Instant now);
 
   // How long a candidate waits for the next reply. It doubles with each ballot that times out, and
@@ -67,6 +70,7 @@ class ElectionTimer {
 
  private:
   base::Duration jitter();
+  base::Duration longest_short_wait() const { return election_ / 5; }
   base::Duration short_wait();
   void raise_patience(base::Duration wanted);
 
@@ -75,6 +79,7 @@ class ElectionTimer {
   base::Instant deadline_;
   base::NodeId heard_from_;
   base::Instant heard_until_;  // heard_from_ counts as alive until then
+  base::Instant others_probe_by_;
   base::Instant ballot_started_at_;
   base::Duration ballot_write_;  // how long this node's last ballot took to become durable
   base::Instant first_round_until_;

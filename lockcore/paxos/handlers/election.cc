@@ -93,6 +93,7 @@ void on_timeout(ReplicaState& s, Effects& fx) {
     s.roles.step_down("", s.now, fx);  // it may be probing
     return s.roles.forget_leader(s.now);
   }
+  if (s.youth.should_yield(s.members, s.now) && s.timer.wait_for_others(s.now)) return;
   probe(s, fx);
 }
 
@@ -197,6 +198,7 @@ void on_written(ReplicaState& s, Effects& fx) {
   if (phase1 == nullptr || phase1->has_sent_prepares()) return;
   if (!phase1->is_ballot_durable(s.gate)) return;
   s.timer.on_ballot_durable(s.now);
+  s.youth.on_election();
   phase1->send_prepares(s.members, s.now, fx);
   try_to_lead(s, *phase1, fx);  // a single voter's own promise is a quorum
 }

@@ -32,7 +32,9 @@ HeartbeatReply heartbeat_reply(const ReplicaState& s, const base::Ballot& ballot
 
 bool admit_leader(ReplicaState& s, const Peer& from, const base::Ballot& ballot, Effects& fx) {
   if (is_ballot_of(from.id, ballot)) s.roles.withdraw_for(ballot, s.now, fx);  // P14
-  return s.acceptor.admit(from.id, ballot, fx);
+  if (!s.acceptor.admit(from.id, ballot, fx)) return false;
+  s.youth.on_leader_heard(from.id);
+  return true;
 }
 
 }  // namespace
@@ -47,6 +49,7 @@ void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effec
     s.roles.yield_to(message.ballot,
                      "promised the higher ballot " + base::ballot_text(message.ballot), s.now, fx);
     s.acceptor.promise(message.ballot);
+    s.youth.on_election();
   } else if (s.roles.leader_ballot() == message.ballot) {
     return;  // a late duplicate: the sender already leads in this ballot
   }

@@ -17,6 +17,7 @@ namespace {
 // Forgets what held only for the peer's previous process (see "What a node forgets at a restart" in
 // docs/internals/protocol.md). `accepted` and `mark` are kept, because they describe its disk.
 void on_peer_restarted(ReplicaState& s, Peer& peer) {
+  peer.has_restarted = true;
   peer.chosen = peer.applied = peer.recorded = {};
   // The new process may be repairing data, so it must reply before the leader counts on its vote.
   peer.heard_at = base::kNever;

@@ -18,6 +18,7 @@ ReplicaState::ReplicaState(Options given, const base::RecoveredLog& recovered, b
       admission(options, recovered, founding, members, gate),
       acceptor(options, recovered, log, gate),
       timer(options),
+      youth(options, start),
       roles(options, members, acceptor, gate, log, timer),
       read_index(options),
       catch_up(options),

@@ -22,6 +22,7 @@
 #include "lockcore/paxos/consensus/election_timer.h"
 #include "lockcore/paxos/consensus/read_index.h"
 #include "lockcore/paxos/consensus/roles.h"
+#include "lockcore/paxos/consensus/youth.h"
 #include "lockcore/paxos/effects.h"
 #include "lockcore/paxos/log/log.h"
 #include "lockcore/paxos/log/write_gate.h"
@@ -56,6 +57,7 @@ struct ReplicaState {
 
   Acceptor acceptor;
   ElectionTimer timer;
+  Youth youth;
   Roles roles;  // owns the state of the candidate and of the leader
   ReadIndexClient read_index;
 

@@ -27,6 +27,7 @@ struct Peer {
   bool admitted = false;       // this process admitted its hello, and accepts its messages
   bool connected = false;      // it is admitted and its link is up, as far as this node knows
   std::optional<Hello> hello;  // the last admitted one
+  bool has_restarted = false;  // since this process started, so the peer is the younger one
   base::PeerMark mark;         // the highest durable state that it has reported (P10)
   base::PeerMark stored_mark;  // `mark` as last written to log.db
   std::string our_refusal;     // why this node last refused it; empty: it is admitted

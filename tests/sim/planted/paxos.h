@@ -103,6 +103,9 @@ constexpr std::array kOfBadDays = std::to_array<Mutant>({
     {"slow_candidates_duel", "P7", 1600, "candidates with slow disks outbid each other for ever"},
     {"laggard_holds_up_election", "P7", 1600, "the cell waits while its candidate catches up"},
     {"round_trip_unheeded", "P7", 4000, "a candidate gives up before a round trip is over"},
+    {"young_node_runs_first", "P7", 3200, "a restarted node doesn't yield to an older voter"},
+    {"yields_to_younger_node", "P7", 3200, "after a rolling restart, all followers yield"},
+    {"founders_yield", "P7", 3200, "in a cell that has just started, all followers yield"},
     {"silent_voter_seems_near", "P7", 4000, "a candidate goes by a paused node's old round trip"},
     {"renewed_after_checkpoint", "L5", 1600, "the renewal of a long lease needs the disks"},
 });

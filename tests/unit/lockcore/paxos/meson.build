@@ -32,6 +32,7 @@ paxos_tests = executable('paxos_tests',
     'transfer_test.cc',
     'wall_clocks_test.cc',
     'witness.cc',
+    'youth_test.cc',
     dependencies: [paxos_dep, doctest_main_dep], include_directories: root_inc,
     implicit_include_directories: false,
   override_options: quickly)
