@@ -17,8 +17,8 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 
-from builds import Build, binary, descriptors, leader_last, lift_limit, wait_until_old
-from cell import wait_for
+from builds import Build, age_s, binary, descriptors, leader_last, lift_limit, wait_until_old
+from cell import Cell, wait_for
 from cpu_limit import cpu_clock, limited
 from election_crowds import FREEZE, PEAK_S, RENEWAL_PERIOD_S, Times, through_faults
 from holdfast_service import HoldfastService, resident_mb
@@ -32,6 +32,7 @@ SPARE_DESCRIPTORS = 250  # of a node: for its files, its peers, and lockctl
 PROCESSES = 4  # of clients: each has a node's descriptors, and a client needs up to four
 LEASES_OF_LOCKS = 500
 RECOVERY_S = 30
+RESTART_TRIALS = 8
 
 
 @dataclasses.dataclass(frozen=True)
@@ -91,6 +92,12 @@ class Helpers(contextlib.ExitStack):
         self.callback(process.kill)
         self.processes.append(process)
 
+    def start_crowd(self, service: HoldfastService, count: int) -> None:
+        """Returns when that many C++ clients hold a lock each."""
+        for number in range(PROCESSES):
+            self.start(service, "tests/bench/crowd", len(range(number, count, PROCESSES)))
+        self.answers()
+
     def answers(self) -> list[list[bytes]]:
         lines = [process.stdout.readline().split() for process in self.processes if process.stdout]
         if not all(lines):
@@ -109,9 +116,7 @@ class Helpers(contextlib.ExitStack):
 def clients(service: HoldfastService, count: int, node_cpu: float | None = None) -> Figures:
     cell, leader = service.cell, Leader(service)
     with Helpers() as crowd:
-        for number in range(PROCESSES):
-            crowd.start(service, "tests/bench/crowd", len(range(number, count, PROCESSES)))
-        crowd.answers()
+        crowd.start_crowd(service, count)
         yield from leader.times_and_memory("they connect and take a lock")
         idle = Leader(service)
         time.sleep(2 * RENEWAL_PERIOD_S)
@@ -151,6 +156,51 @@ def failover(service: HoldfastService, crowd: Helpers, name: str, hurt: Callable
     yield Figure(f"{name}: least time left of a lease of 10 s", "s", rule=""), min(left_ms) / 1000
     yield Figure(f"{name}: new leaders", "", rule=""), leaders() - before
     yield Figure(f"{name}: clients that have lost their lock", "", rule="zero"), sum(lost)
+
+
+def restarts(service: HoldfastService, count: int, node_cpu: float | None = None) -> Figures:
+    """Each trial restarts a follower, and pauses the leader before the clients have reconnected."""
+    cell, losses, wins = service.cell, [], 0
+    wait_until_old(cell)
+    for _ in range(RESTART_TRIALS):
+        service.wait_settled()
+        with Helpers() as crowd:
+            crowd.start_crowd(service, count)
+            time.sleep(RENEWAL_PERIOD_S)
+            leader = cell.wait_leader()
+            young, old = sorted(cell.nodes.keys() - {leader},
+                                key=lambda node: age_s(cell.nodes[node].process.pid))
+            cell.kill(young)
+            cell.start(young)
+            wait_until_following(cell, young)
+            with limited([cell.nodes[node].process.pid for node in (young, old)], node_cpu):
+                cell.pause(leader)
+                lost, left_ms = zip(*(map(int, answer) for answer in crowd.ask()))
+        winner = first_leader_after_pause(cell, leader)
+        cell.resume(leader)
+        wins += winner == young
+        losses.append(sum(lost))
+        print(f"  the {'restarted' if winner == young else 'older'} follower won; locks lost: "
+              f"{sum(lost)}; least time left: {min(left_ms) / 1000:.1f} s", file=sys.stderr)
+    trials = f"{RESTART_TRIALS} times a restart and SIGSTOP of the leader"
+    yield Figure(f"{trials}: won by the restarted node", "", rule=""), wins
+    yield Figure(f"{trials}: trials that lost locks", "", rule=""), sum(map(bool, losses))
+    yield Figure(f"{trials}: clients that have lost their lock", "", rule="zero"), sum(losses)
+
+
+def wait_until_following(cell: Cell, node: int) -> None:
+    wait_for(lambda: any(line["message"] == "role" and line["leader"] != "0"
+                         for line in cell.nodes[node].log(since_start=True)),
+             f"node {node} follows the leader")
+
+
+def first_leader_after_pause(cell: Cell, paused: int) -> int:
+    def times_of_leading(node: int) -> list[str]:
+        return [line["time"] for line in cell.nodes[node].log() if line["message"] == "leading"]
+
+    cell.wait_leader(other_than=paused)
+    since = times_of_leading(paused)[-1]
+    return min((at, node) for node in cell.nodes for at in times_of_leading(node) if at > since)[1]
 
 
 def leases(service: HoldfastService, count: int) -> Figures:
@@ -200,12 +250,13 @@ def candidates(language: str, service: HoldfastService, count: int,
 
 MOST_CLIENTS = (descriptors() - SPARE_DESCRIPTORS) // 10 * 10
 # These crowds measure no growth, so they run without a tenth, and can be compared across builds.
-COMPARABLE = tuple(f"{each}-clients" for each in LANGUAGES)
+COMPARABLE = ("restart-clients", *(f"{each}-clients" for each in LANGUAGES))
 SECURED = ("tls-clients", *COMPARABLE)
 TAKE_NODE_CPU = ("clients", *SECURED)
 CROWDS: dict[str, tuple[Callable[..., Figures], int]] = {
     "clients": (clients, min(7000, MOST_CLIENTS)),
     "tls-clients": (clients, min(5000, MOST_CLIENTS)),
+    "restart-clients": (restarts, 600),
     "leases": (leases, 100_000),
     "locks": (locks, 1_000_000),
     "waiters": (waiters, 50_000),

@@ -18,7 +18,7 @@ import pytest
 from builds import Build, age_s
 from cell import wait_for
 from cpu_limit import cpu_clock, limited
-from crowds import Helpers, judge
+from crowds import Helpers, judge, restarts
 from election_crowds import FREEZE, KILL, Terms, Times, through_fault
 from fault_trials import misses_target, summarize
 from holdfast_service import HoldfastService
@@ -128,6 +128,21 @@ def test_a_crowd_under_rules_has_one_thread_and_counts_its_losses(tmp_path):
         for lost in 0, 20:  # the second kill leaves no quorum
             cell.kill(cell.wait_leader())
             assert int(crowd.ask()[0][0]) == lost
+
+
+def test_a_trial_with_a_restarted_follower_names_the_winner(tmp_path, monkeypatch):
+    monkeypatch.setattr("builds.OLD_S", 0)
+    monkeypatch.setattr("crowds.RESTART_TRIALS", 1)
+    service = HoldfastService(tmp_path, seconds=0)
+    try:
+        service.start(setting="secured")
+        cell = service.cell
+        pids = {node.process.pid for node in cell.nodes.values()}
+        wins, lossy_trials, lost = (value for _, value in restarts(service, 4))
+        has_restarted = cell.nodes[cell.wait_leader()].process.pid not in pids
+        assert (wins, lossy_trials, lost) == (has_restarted, 0, 0)
+    finally:
+        service.stop()
 
 
 def test_a_crowd_must_recover_within_30_s_in_every_round():
