@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,8 @@ const (
 // outageDelay is the longest retry delay of a client's requests since the cell last responded.
 // Requests inherit it. Otherwise a loop that starts new requests, as Lead does, would reset it.
 type outageDelay struct {
+	delayedAt atomic.Int64 // when a delay last took effect
+
 	mutex    sync.Mutex
 	delay    time.Duration
 	raisedAt time.Duration
@@ -54,6 +57,12 @@ func (o *outageDelay) noteAnswer(isTimely bool) {
 
 func (o *outageDelay) endAll() { o.noteAnswer(true) }
 
+// isRecent reports whether the cell may still be recovering, and can't spare a handshake.
+func (o *outageDelay) isRecent() bool {
+	at := time.Duration(o.delayedAt.Load())
+	return at != 0 && now() < at+delayLasts
+}
+
 // backoff slows down the retries of one request in an outage. Each retry may cost a node a TLS
 // handshake, and the handshakes of many clients would keep the cell from recovering.
 type backoff struct {
@@ -80,6 +89,7 @@ func (r *race) backOff(t *attempt, isOverdue bool) {
 	if b.delay <= timeout {
 		return
 	}
+	r.cell.delay.delayedAt.Store(int64(now()))
 	b.until = t.sent + jitter(b.delay)
 	if limit, isLimited := r.caller.Deadline(); isLimited {
 		lastAt := now() + timeUntil(limit) - lastAttemptsFrom

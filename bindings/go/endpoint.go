@@ -108,6 +108,8 @@ func isEndpointURL(u *url.URL) bool {
 		(u.Port() == "" || err == nil && port != 0)
 }
 
+func (e *endpoint) usesTLS() bool { return e.url.Scheme == "https" }
+
 // targets appends the last known addresses. It never waits for DNS, which would delay renewals.
 func (e *endpoint) targets(ctx context.Context, all []target) []target {
 	e.mutex.Lock()

@@ -16,6 +16,7 @@ const (
 // renewal is one attempt of the renewer: a batch, or a single request for one lease.
 type renewal struct {
 	target
+	pool    *pool // the renewer's own, unless the attempt borrows a connection
 	entries []*entry
 	isBatch bool
 	isProbe bool // an extra attempt, which doesn't delay the leases' regular ones
@@ -35,7 +36,7 @@ type route struct {
 }
 
 func (r *renewer) probe(to target, e *entry, isBatch bool) {
-	r.start(&renewal{target: to, entries: []*entry{e}, isBatch: isBatch, isProbe: true})
+	r.start(&renewal{target: to, pool: &r.pool, entries: []*entry{e}, isBatch: isBatch, isProbe: true})
 }
 
 // probeForBatches periodically tries a batch again, in case the node has been upgraded.
@@ -70,7 +71,7 @@ func (r *renewer) start(t *renewal) {
 	r.scanByLocked(t.currentUntil)
 	go func() {
 		defer t.hangUp()
-		unsettled, err := t.send(ctx, &r.pool)
+		unsettled, err := t.send(ctx)
 		r.mutex.Lock()
 		defer r.mutex.Unlock()
 		if delete(r.attempts, t); !isHungUp(ctx) {
@@ -81,7 +82,7 @@ func (r *renewer) start(t *renewal) {
 }
 
 // send applies each lease's result. It returns the leases that are neither renewed nor lost.
-func (t *renewal) send(ctx context.Context, p *pool) (unsettled []*entry, err error) {
+func (t *renewal) send(ctx context.Context) (unsettled []*entry, err error) {
 	ids, known := make([]string, len(t.entries)), make([][]uint64, len(t.entries))
 	for i, e := range t.entries {
 		ids[i], known[i] = e.lease.id, e.lease.knownTokens()
@@ -92,7 +93,7 @@ func (t *renewal) send(ctx context.Context, p *pool) (unsettled []*entry, err er
 		asked.path, asked.body = batchPath, fields{"sessions": ids}
 		asked.check = func(got *answer) error { return checkBatch(got, len(ids)) }
 	}
-	got, failure := p.try(ctx, t.target, asked)
+	got, failure := t.pool.try(ctx, t.target, asked)
 	for i, e := range t.entries {
 		result, flaw := got, failure
 		if failure == nil && t.isBatch {
@@ -115,7 +116,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		r.answeredAt, r.silent = now(), false
 		r.cell.budget.noteAnswer(!t.isOverdue)
 		r.cell.delay.noteAnswer(!t.isOverdue)
-		if r.cell.noteAnswer(t.target, t.sent, true) {
+		if r.cell.noteAnswer(t.target, t.sent, true) && t.pool == &r.pool {
 			r.connected = t.target
 		}
 		r.cell.descriptors.stopYielding()
@@ -126,7 +127,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	}
 	againAt := now()
 	if !needsSingles {
-		r.cell.noteFailure(&r.pool, t.target, err, !isAnswered && !t.isOverdue)
+		r.cell.noteFailure(t.pool, t.target, err, !isAnswered && !t.isOverdue)
 		againAt += shorter(t.attemptTimeout, pause(unsettled[0].attempts-1, unsettled[0].lease.ttl))
 	}
 	if isOutOfDescriptors(err) {
@@ -196,17 +197,32 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 	}
 	if !t.isOverdue && !t.isProbe {
 		r.noteMiss(t)
-		r.cell.noteOverdue(&r.pool, t.target, t.sent)
+		r.cell.noteOverdue(t.pool, t.target, t.sent)
 		r.cell.noteSilence(t.target)
 	}
 	t.isOverdue = true
-	isFirstConnection := t.isProbe && r.answeredAt < t.sent
+	isFirstConnection := t.isProbe && r.answeredAt < t.sent || r.isOldestHandshake(t)
 	for _, e := range t.entries {
 		if e.refresh(at) && (e.sent <= t.sent || isFirstConnection) {
 			return
 		}
 	}
 	t.hangUp()
+}
+
+// isOldestHandshake reports whether t uses TLS, is the oldest attempt, and its pool has had no
+// response since. If a waiter's polls cancelled it by extending the lease, the renewer would never
+// finish a handshake that takes longer than a poll, and would keep starting new ones.
+func (r *renewer) isOldestHandshake(t *renewal) bool {
+	if !t.usesTLS() || time.Duration(t.pool.answeredAt.Load()) >= t.sent {
+		return false
+	}
+	for other := range r.attempts {
+		if !other.hasEnded && other.sent < t.sent {
+			return false
+		}
+	}
+	return true
 }
 
 // freeDescriptors first cancels the requests that aren't renewals. Only if descriptors are still

@@ -181,7 +181,10 @@ func (r *renewer) startDue() {
 			r.due = r.due[1:]
 			continue
 		}
-		t := &renewal{target: r.choose(first.last), entries: []*entry{first}}
+		t := &renewal{target: r.choose(first.last), pool: &r.pool, entries: []*entry{first}}
+		if first.attempts == 0 && r.connected == (target{}) {
+			r.borrowConnection(t)
+		}
 		if t.isBatch = !r.routes[t.target].singles; !r.hasRoom(t, at) {
 			return
 		}
@@ -203,6 +206,18 @@ func (r *renewer) choose(missed target) target {
 		}
 	}
 	return r.cell.choose(missed)
+}
+
+// borrowConnection sends the attempt on an idle TLS connection of the other requests, if they have
+// one. After an outage, a handshake can take longer than the TTL. Retries don't borrow, because the
+// idle connections may all be dead.
+func (r *renewer) borrowConnection(t *renewal) {
+	for _, each := range r.cell.targets([]target{t.target}) {
+		if each.usesTLS() && r.cell.pool.hasIdle(each) {
+			t.target, t.pool = each, &r.cell.pool
+			return
+		}
+	}
 }
 
 func (r *renewer) noteMiss(t *renewal) {

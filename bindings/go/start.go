@@ -18,7 +18,7 @@ const (
 // because only some of those responses had to wait for a handshake.
 func (c *cell) startNearby(targets []target) {
 	for _, e := range c.endpoints {
-		if e.url.Scheme != "https" { // another transport could change the client's identity
+		if !e.usesTLS() { // another transport could change the client's identity
 			return
 		}
 	}

@@ -91,12 +91,11 @@ class FakeRequest extends EventEmitter {
     response.emit("end");
     if (!this._isPending) return;
     this._isPending = false;
-    this._idle.push({
-      destroy: () => {
-        this._idle.pop();
-        report("close idle");
-      },
-    });
+    response.socket.destroy = () => {
+      this._idle.pop();
+      report("close idle");
+    };
+    this._idle.push(response.socket);
   }
 }
 

@@ -23,6 +23,8 @@ class OutageDelay {
   constructor() {
     /** @type {Set<Backoff>} those with a delay */
     this.backoffs = new Set();
+    /** When a delay last took effect. */
+    this.delayedAt = -Infinity;
     this._delayMs = 0;
     this._raisedAt = -Infinity;
   }
@@ -45,6 +47,11 @@ class OutageDelay {
   onAnswer(isTimely) {
     this._delayMs = 0;
     if (isTimely) this.endAll();
+  }
+
+  /** True if the cell may still be recovering, and can't spare a handshake. */
+  isRecent() {
+    return now() < this.delayedAt + DELAY_LASTS_MS;
   }
 
   endAll() {
@@ -87,6 +94,7 @@ class Backoff {
       this._shared.raise(Math.min(Math.max(2 * this._delayMs, leastMs), LONGEST_DELAY_MS));
     this._shared.backoffs.add(this);
     if (this._delayMs <= timeoutMs) return;
+    this._shared.delayedAt = now();
     this.until = Math.min(sent + jitter(this._delayMs),
       Math.max(this._limit - LAST_ATTEMPTS_FROM_MS, sent + LAST_ATTEMPTS_EVERY_MS));
   }

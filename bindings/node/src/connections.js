@@ -74,6 +74,8 @@ class Connections {
     this._secure = this._newAgent(https, { secureContext: this._context });
     /** When a response last showed that the cell works. */
     this.servedAt = -Infinity;
+    /** @type {WeakMap<object, Target>} by socket */
+    this._targets = new WeakMap();
     this._handshakes = 0;
     /** @type {Set<() => void>} */
     this._deferred = new Set();
@@ -81,6 +83,11 @@ class Connections {
 
   isReady() {
     return this._handshakes < HANDSHAKES_PER_TURN;
+  }
+
+  /** @param {Target} target */
+  hasIdle(target) {
+    return this._idle().some((socket) => !socket.destroyed && this._targets.get(socket) === target);
   }
 
   isEmpty() {
@@ -217,6 +224,7 @@ class Connections {
       request.on("error", reject);
       request.on("response", (/** @type {import("node:http").IncomingMessage} */ response) => {
         const { socket } = response;
+        if (!request.reusedSocket) this._targets.set(socket, target);
         let text = "";
         response.setEncoding("utf8").on("error", reject);
         response.on("data", (/** @type {string} */ piece) => {

@@ -78,6 +78,7 @@ class LeaderHint {
   /** @param {string} address */
   _mayCheck(address) {
     if (this._isChecking || this._router.isShortOfDescriptors()) return false;
+    if (this._router.delay.isRecent()) return false;
     if (address === this._unlisted.address && now() < this._unlisted.until) return false;
     const doublings = Math.max(this._failuresOf(address) - 1, 0);
     return now() >= this._pausedAt + Math.min(FIRST_PAUSE_MS * 2 ** doublings, LONGEST_PAUSE_MS);

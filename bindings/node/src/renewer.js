@@ -41,6 +41,7 @@ const YIELD_FOR_TIMEOUTS = 10;
  *
  * @typedef {object} Renewal
  * @property {import("./connections.js").Attempt} attempt
+ * @property {Connections} connections the renewer's own, unless the attempt borrows a connection
  * @property {Lease[]} leases
  * @property {string[][]} tokens each lease's tokens when the attempt was sent
  * @property {boolean} isBatch
@@ -161,13 +162,18 @@ class Renewer {
       if (at < renewal.until) continue;
       this._current.delete(renewal);
       if (!this._underWay.has(renewal)) continue;
-      this._router.onOverdue(renewal.attempt, this._connections);
+      this._router.onOverdue(renewal.attempt, renewal.connections);
       this._router.outage.noteSilence(renewal.attempt.target);
       this._noteMiss(renewal);
     }
-    for (const { attempt, leases, until, isProbe } of this._underWay) {
-      const needs = (/** @type {Lease} */ lease) =>
-        lease.isAlive(at) && (isProbe ? this._answeredAt : lease.sent) <= attempt.sent;
+    const [oldest] = this._underWay;
+    for (const { attempt, connections, leases, until, isProbe } of this._underWay) {
+      // If a waiter's polls cancelled this attempt by extending the lease, the renewer would never
+      // finish a handshake that takes longer than a poll, and would keep starting new ones.
+      const isOldestHandshake = attempt === oldest.attempt && attempt.target.endpoint.hasTls &&
+        connections.servedAt <= attempt.sent;
+      const needs = (/** @type {Lease} */ lease) => lease.isAlive(at) &&
+        (isOldestHandshake || (isProbe ? this._answeredAt : lease.sent) <= attempt.sent);
       if (at >= until && !leases.some(needs)) attempt.hangUp();
     }
     return Math.min(...[...this._current].map(({ until }) => until));
@@ -210,8 +216,10 @@ class Renewer {
         continue;
       }
       const avoided = first.renewal && first.renewal.attempt.target;
-      const target =
+      const usual =
         this._home && this._home !== avoided ? this._home : this._router.choose(avoided);
+      const borrowed = first.misses === 0 && !this._home ? this._findIdle(usual) : undefined;
+      const target = borrowed || usual;
       const width = this._isSilent ? SILENT_WIDTH : WIDTH;
       // Count only the attempts that are younger than the next lease's attempt timeout. A lease
       // with a short TTL can't wait for the longer timeout of another lease's attempt.
@@ -220,16 +228,30 @@ class Renewer {
           !isAnswered && at < attempt.sent + first.attemptTimeout);
       if (young.length >= (target.takesBatches ? width.batches : width.singles)) return;
       if (!this._connections.isReady()) return this.wakeBy(at);
-      this._start(target);
+      this._start(target, borrowed ? this._router.connections : this._connections);
     }
   }
 
-  /** @param {Target} target */
-  _start(target) {
+  /**
+   * Returns an address to which the other requests have an idle TLS connection. After an outage, a
+   * handshake can take longer than the TTL. Retries don't borrow, because the idle connections may
+   * all be dead.
+   * @param {Target} usual
+   */
+  _findIdle(usual) {
+    return [usual, ...this._router.targets()]
+      .find((target) => target.endpoint.hasTls && this._router.connections.hasIdle(target));
+  }
+
+  /**
+   * @param {Target} target
+   * @param {Connections} connections
+   */
+  _start(target, connections) {
     const isBatch = target.takesBatches;
     const leases = this._due.splice(-1);
     if (isBatch) for (const queue of [this._due, this._nearlyDue]) fill(leases, queue);
-    const renewal = this._send(target, leases, { isBatch, isProbe: false });
+    const renewal = this._send(target, leases, { isBatch, isProbe: false }, connections);
     this._current.add(renewal);
     for (const lease of leases) {
       lease.renewal = renewal;
@@ -247,9 +269,9 @@ class Renewer {
    * @param {Lease[]} leases
    * @param {{isBatch: boolean, isProbe: boolean}} kind
    */
-  _send(target, leases, kind) {
+  _send(target, leases, kind, connections = this._connections) {
     const [{ path, misses, deadline }] = leases;
-    const attempt = this._connections.send(target, kind.isBatch
+    const attempt = connections.send(target, kind.isBatch
       ? { method: "POST", path: "/v1/renew", body: { sessions: leases.map(({ id }) => id) } }
       : { method: "POST", path: `${path}/renew`, body: {} });
     attempt.unref();
@@ -259,7 +281,8 @@ class Renewer {
     const until = attempt.sent +
       (misses > 0 ? jitter(isUrgent ? attemptTimeout / 2 : attemptTimeout) : attemptTimeout);
     const tokens = leases.map((lease) => [...lease.tokens]);
-    const renewal = { ...kind, attempt, leases, tokens, attemptTimeout, misses, until };
+    const renewal =
+      { ...kind, attempt, connections, leases, tokens, attemptTimeout, misses, until };
     this._underWay.add(renewal);
     attempt.response.then((response) => this._onResponse(renewal, response))
       .catch((error) => this._onFailure(renewal, error))
@@ -297,7 +320,8 @@ class Renewer {
     renewal.isAnswered = settlesAny || hasCode(refused[0].error, "permissionDenied");
     if (!settlesAny) throw refused[0].error;
     [this._answeredAt, this._isSilent] = [now(), false];
-    if (this._router.onAnswer(attempt, true)) this._home = target;
+    const isPreferred = this._router.onAnswer(attempt, true);
+    if (isPreferred && renewal.connections === this._connections) this._home = target;
     this._router.stopYielding();
     if (isProbe && !isBatch && ++target.strikes >= MAX_STRIKES) this._useSingles(target);
     if (refused.length > 0) this._pause(renewal);
@@ -312,7 +336,7 @@ class Renewer {
     const { attempt, leases, isBatch, isProbe } = renewal;
     if (isProbe || error instanceof HungUp || this._isClosed) return;
     if (renewal.isAnswered === undefined) for (const lease of leases) lease.failure = error;
-    this._router.onFailure(attempt, error, this._connections);
+    this._router.onFailure(attempt, error, renewal.connections);
     this._noteMiss(renewal);
     this._pause(renewal);
     if (lacksDescriptors(error) && !this._router.isYielding()) {

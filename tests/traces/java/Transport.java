@@ -23,7 +23,7 @@ final class Transport {
 
   private static final List<Call> CALLS = new ArrayList<>(); // by ID
 
-  private final List<String> idle = new ArrayList<>(); // the host of each idle connection
+  private final List<String> idle = new ArrayList<>(); // the address of each idle connection
 
   Transport(SSLContext context, String name, Executor executor) {}
 
@@ -52,16 +52,17 @@ final class Transport {
       HttpRequest message, boolean isLongWait, IntPredicate closesAfter, Scope scope) {
     int id = CALLS.size();
     String host = message.uri().getHost();
+    String authority = message.uri().getAuthority();
     var response = new CompletableFuture<Response>();
     CALLS.add(new Call(response, closesAfter));
-    idle.remove(host);
+    idle.remove(authority);
     Player.report("send", Map.of("id", id, "host", host, "method", message.method(),
         "path", message.uri().getPath(), "body", bodyOf(message)));
     scope.onEnd(() -> {
       if (!response.isDone()) {
         Player.report("hang up", Map.of("id", id));
       } else if (!response.isCompletedExceptionally()) {
-        idle.add(host);
+        idle.add(authority);
       }
     });
     return response;
@@ -73,6 +74,10 @@ final class Transport {
 
   boolean mayHaveIdleConnections() {
     return !idle.isEmpty();
+  }
+
+  boolean mayHaveIdleConnection(String authority) {
+    return idle.contains(authority);
   }
 
   void retire() {

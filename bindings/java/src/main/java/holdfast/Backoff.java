@@ -46,6 +46,7 @@ final class Backoff {
     delayMs = shared.raise(Math.min(Math.max(2 * delayMs, leastMs), LONGEST_DELAY_MS));
     shared.backoffs.add(this);
     if (delayMs > timeoutMs) {
+      shared.delayedAtMs = Clock.nowMs();
       untilMs = Math.min(attempt.sentMs + Pace.jitter((long) delayMs),
           Math.max(limitMs - LAST_ATTEMPTS_FROM_MS, attempt.sentMs + LAST_ATTEMPTS_EVERY_MS));
     }

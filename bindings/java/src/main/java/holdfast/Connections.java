@@ -23,6 +23,7 @@ final class Connections {
   private final Executor loop;
   private final LeaderHint hint;
   private final Map<String, Transport> transports = new HashMap<>(); // keyed by Endpoint.tlsName
+  private final Map<Target, String> authorities = new HashMap<>(); // of the latest request's URL
   private final Set<Attempt> underWay = new HashSet<>();
   private volatile long servedAtMs = Long.MIN_VALUE; // when a response showed that the cell works
   private boolean isClosed;
@@ -48,9 +49,12 @@ final class Connections {
     if (isClosed) {
       attempt.hangUp();
     }
-    var response = target.endpoint().message(target.address(), request, scope).thenCompose(
-        message -> transportFor(target.endpoint())
-            .send(message, request.isLongWait(), status -> isCutOff(attempt, status), scope));
+    var response = target.endpoint().message(target.address(), request, scope)
+        .thenCompose(message -> {
+          authorities.put(target, message.uri().getAuthority());
+          return transportFor(target.endpoint())
+              .send(message, request.isLongWait(), status -> isCutOff(attempt, status), scope);
+        });
     scope.onEnd(() -> response.completeExceptionally(scope.reason()));
     response.whenCompleteAsync((got, error) -> finish(attempt, got, Loop.unwrap(error)), loop);
     return attempt;
@@ -62,7 +66,7 @@ final class Connections {
    * or if our own HTTP threads are behind.
    */
   void reconnectAfter(Attempt overdue) {
-    if (servedAtMs <= overdue.sentMs && !workers.isBehind()) {
+    if (!hasServedSince(overdue) && !workers.isBehind()) {
       // At the thread limit, keep the old transport. Its replacement would need a new thread.
       retire(each -> each.mayHaveIdleConnections() && Threads.canStart());
     }
@@ -73,6 +77,15 @@ final class Connections {
     Transport transport = transports.get(target.endpoint().tlsName);
     return target.endpoint().usesTls() && underWay.size() >= FEW_ATTEMPTS && workers.isBehind()
         && (transport == null || !transport.mayHaveIdleConnections());
+  }
+
+  boolean mayHaveIdleConnection(Target target) {
+    Transport transport = transports.get(target.endpoint().tlsName);
+    return transport != null && transport.mayHaveIdleConnection(authorities.get(target));
+  }
+
+  boolean hasServedSince(Attempt attempt) {
+    return servedAtMs > attempt.sentMs;
   }
 
   void noteServed() {
@@ -100,7 +113,7 @@ final class Connections {
    */
   private boolean isCutOff(Attempt attempt, int status) {
     return status == 503 && Clock.nowMs() - attempt.sentMs > SLOW_REJECTION_MS
-        && servedAtMs > attempt.sentMs;
+        && hasServedSince(attempt);
   }
 
   private void finish(Attempt attempt, Transport.Response response, Throwable error) {

@@ -72,7 +72,7 @@ final class LeaderHint {
   private boolean mayCheck(String address) {
     long pauseMs = address.equals(unreachable) ? unreachablePauseMs : FIRST_PAUSE_MS;
     return checking == null && Clock.nowMs() >= pausedAtMs + pauseMs
-        && !router.isShortOfDescriptors();
+        && !router.isShortOfDescriptors() && !router.delay.isRecent();
   }
 
   /** Verifies a hint in the background, so that a leader behind a firewall delays no call. */

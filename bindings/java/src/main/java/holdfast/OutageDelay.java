@@ -15,6 +15,9 @@ final class OutageDelay {
   /** Those with a delay. */
   final Set<Backoff> backoffs = new LinkedHashSet<>();
 
+  /** When a delay last took effect. */
+  long delayedAtMs = Long.MIN_VALUE;
+
   private double delayMs;
   private long raisedAtMs;
 
@@ -34,6 +37,11 @@ final class OutageDelay {
     if (isTimely) {
       endAll();
     }
+  }
+
+  /** True if the cell may still be recovering, and can't spare a handshake. */
+  boolean isRecent() {
+    return Clock.nowMs() < delayedAtMs + DELAY_LASTS_MS;
   }
 
   void endAll() {

@@ -9,6 +9,7 @@ final class Renewal {
   // Within this many attempt timeouts of the lease's deadline, retry twice as fast.
   private static final int HURRY_WITHIN_TIMEOUTS = 4;
 
+  final Connections connections; // the renewer's own, unless the attempt borrows a connection
   final List<Lease> leases;
   final boolean isBatch;
   final long attemptTimeoutMs;
@@ -35,6 +36,7 @@ final class Renewal {
   private final List<Set<String>> tokens; // each lease's tokens when the attempt was sent
 
   Renewal(Connections connections, Endpoint.Target target, List<Lease> leases, boolean isBatch) {
+    this.connections = connections;
     this.leases = leases;
     this.isBatch = isBatch;
     attemptTimeoutMs =

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
+import java.util.stream.Stream;
 
 /**
  * Renews all leases of a client, with one timer and a few dedicated connections.
@@ -53,7 +54,7 @@ final class Renewer {
   private final List<Lease> due = new ArrayList<>(); // the most urgent is last
   private final List<Lease> nearlyDue = new ArrayList<>(); // added to batches that have room
   private final Set<Renewal> current = new HashSet<>();
-  private final Set<Renewal> underWay = new HashSet<>();
+  private final Set<Renewal> underWay = new LinkedHashSet<>(); // the oldest is first
   private final Map<Target, BatchSupport> support = new HashMap<>();
   private Target connected; // the last address to respond, until it fails or is overdue
   private Width width = USUAL_WIDTH;
@@ -127,7 +128,7 @@ final class Renewer {
       if (isDelayedHere(renewal, nowMs)) {
         renewal.untilMs = nowMs + renewal.attemptTimeoutMs / 4;
       } else if (current.remove(renewal) && underWay.contains(renewal)) {
-        router.onOverdue(renewal.attempt, connections);
+        router.onOverdue(renewal.attempt, renewal.connections);
         router.outage.noteSilence(renewal.attempt.target);
         noteMiss(renewal);
       }
@@ -148,8 +149,13 @@ final class Renewer {
   }
 
   private boolean isNeeded(Renewal renewal, long nowMs) {
-    return renewal.leases.stream().anyMatch(lease -> lease.isAliveAt(nowMs)
-        && (renewal.isProbe ? answeredAtMs : lease.sentMs) <= renewal.attempt.sentMs);
+    Attempt attempt = renewal.attempt;
+    // If a waiter's polls cancelled this attempt by extending the lease, the renewer would never
+    // finish a handshake that takes longer than a poll, and would keep starting new ones.
+    boolean isOldestHandshake = renewal == underWay.iterator().next()
+        && attempt.target.endpoint().usesTls() && !renewal.connections.hasServedSince(attempt);
+    return renewal.leases.stream().anyMatch(lease -> lease.isAliveAt(nowMs) && (isOldestHandshake
+        || (renewal.isProbe ? answeredAtMs : lease.sentMs) <= attempt.sentMs));
   }
 
   /** Rebuilds the queues of due and nearly due leases, and returns when to check again. */
@@ -188,7 +194,9 @@ final class Renewer {
     while (!due.isEmpty()) {
       Lease first = due.get(due.size() - 1);
       long nowMs = Clock.nowMs();
-      Target target = choose(first.renewal == null ? null : first.renewal.attempt);
+      Target usual = choose(first.renewal == null ? null : first.renewal.attempt);
+      Target borrowed = first.misses == 0 && connected == null ? findIdle(usual) : null;
+      Target target = borrowed == null ? usual : borrowed;
       boolean isBatch = supportOf(target).takesBatches();
       // Count only the attempts that are younger than the next lease's attempt timeout. A lease
       // with a short TTL can't wait for the longer timeout of another lease's attempt.
@@ -200,7 +208,7 @@ final class Renewer {
       }
       due.remove(due.size() - 1);
       if (nowMs >= first.renewAtMs && first.isAliveAt(nowMs)) {
-        start(target, first, isBatch);
+        start(borrowed == null ? connections : router.connections, target, first, isBatch);
       }
     }
   }
@@ -212,13 +220,24 @@ final class Renewer {
     return stays ? connected : router.choose(previous);
   }
 
-  private void start(Target target, Lease first, boolean isBatch) {
+  /**
+   * Returns an address to which the other requests have an idle TLS connection, or null. After an
+   * outage, a handshake can take longer than the TTL. Retries don't borrow, because the idle
+   * connections may all be dead.
+   */
+  private Target findIdle(Target usual) {
+    return Stream.concat(Stream.of(usual), router.targets().stream())
+        .filter(each -> each.endpoint().usesTls() && router.connections.mayHaveIdleConnection(each))
+        .findFirst().orElse(null);
+  }
+
+  private void start(Connections pool, Target target, Lease first, boolean isBatch) {
     var taken = new ArrayList<>(List.of(first));
     if (isBatch) {
       fill(taken, due);
       fill(taken, nearlyDue);
     }
-    Renewal renewal = send(target, taken, isBatch);
+    Renewal renewal = send(pool, target, taken, isBatch);
     current.add(renewal);
     for (Lease lease : taken) {
       lease.renewal = renewal;
@@ -239,11 +258,11 @@ final class Renewer {
   }
 
   private void probe(Target target, Lease lease, boolean isBatch) {
-    send(target, List.of(lease), isBatch).isProbe = true;
+    send(connections, target, List.of(lease), isBatch).isProbe = true;
   }
 
-  private Renewal send(Target target, List<Lease> taken, boolean isBatch) {
-    var renewal = new Renewal(connections, target, taken, isBatch);
+  private Renewal send(Connections pool, Target target, List<Lease> taken, boolean isBatch) {
+    var renewal = new Renewal(pool, target, taken, isBatch);
     sentAtMs = renewal.attempt.sentMs;
     underWay.add(renewal);
     renewal.attempt.answer.whenComplete((answer, error) -> {
@@ -278,7 +297,7 @@ final class Renewer {
     renewal.isAnswered = true;
     answeredAtMs = Clock.nowMs();
     width = USUAL_WIDTH;
-    if (router.onAnswer(renewal.attempt, true)) {
+    if (router.onAnswer(renewal.attempt, true) && renewal.connections == connections) {
       connected = renewal.attempt.target;
     }
     router.stopYielding();
@@ -301,7 +320,7 @@ final class Renewer {
           .forEach(lease -> lease.renewal = null);
       wakeBy(0);
     } else if (!renewal.isProbe && error != Attempt.HUNG_UP) {
-      router.onFailure(attempt, error, connections);
+      router.onFailure(attempt, error, renewal.connections);
       noteMiss(renewal);
       pause(renewal);
       if (Transport.lacksDescriptors(error) && !router.isYielding()) {

@@ -154,6 +154,10 @@ final class Transport {
     return !idle.isEmpty();
   }
 
+  boolean mayHaveIdleConnection(String authority) {
+    return idle.containsKey(authority);
+  }
+
   /** Closes the client once its requests finish. The JDK can't close idle connections. */
   void retire() {
     isRetired = true;
