@@ -150,6 +150,7 @@ const COMMANDS = {
   cancel: ({ name }) => calls.get(name).abort(),
   respond: (command) => attempts[command.id].respond(command),
   fail: (command) => attempts[command.id].fail(command),
+  close: () => void client.close(),
   advance: ({ toMs }) => advance(toMs),
 };
 

@@ -91,6 +91,8 @@ func (p *player) obey(c command) {
 		p.mutex.Lock()
 		defer p.mutex.Unlock()
 		p.pending[c.ID] <- c
+	case "close":
+		go p.client.Close()
 	case "advance":
 		p.advance(milliseconds(c.ToMs))
 	default:

@@ -11,6 +11,7 @@ virtual time, and prints one line: a JSON list of reports, each with `action` an
     cancel    name                            cancels that request or call
     respond   id, status, cell, leader, body  delivers the response to an attempt
     fail      id, error                       fails an attempt with `reset`, `refused` or `tls`
+    close                                     starts to close the client
     advance   toMs                            runs the timers up to and including this time
 
     `action`    fields

@@ -158,6 +158,9 @@ class Replay:
                    leader=address_of(leader) if leader else "",
                    body=json.dumps(body) if body else "")
 
+    def on_close(self):
+        self._tell("close")
+
     def on_end(self):
         """Only lets time pass."""
 

@@ -1,6 +1,7 @@
 """Many clients must not keep a cell down: each opens few connections in an outage, and those with
 TLS start at different nodes."""
 
+import itertools
 import socket
 import ssl
 import time
@@ -37,17 +38,20 @@ def reject_and_close(gateway):
 @pytest.mark.parametrize("outage", [Gateway.hang, reject_slowly, reject_and_close],
                          ids=lambda outage: outage.__name__)
 def test_a_client_opens_few_connections_in_an_outage(commands, api, stack, name, outage):
-    gateways, waiters = {}, []
+    gateways, clients, waiters = {}, {}, []
+    for language, role in itertools.product(LANGUAGES, MOST_CONNECTIONS):
+        gateway = stack.enter_context(Gateway(api.address, names_cell=True))
+        gateways[language, role] = gateway
+        clients[language, role] = stack.enter_context(
+            Driver(commands(language)[0], gateway.address))
+    # A runtime's slow first request would open duplicate sessions, whose closes would count too.
+    for client in clients.values():
+        client.call("describe", name=name).ok()
     for language in LANGUAGES:
-        clients = {}
-        for role in MOST_CONNECTIONS:
-            gateway = stack.enter_context(Gateway(api.address, names_cell=True))
-            clients[role] = stack.enter_context(Driver(commands(language)[0], gateway.address))
-            gateways[language, role] = gateway
         election = f"{name}/{language}"
-        clients["holder"].campaign(election, "first", ttl=TTL_MS).ok()
-        waiters.append(clients["waiter"].campaign(election, "second", ttl=TTL_MS))
-        clients["observer"].observe(election).next()
+        clients[language, "holder"].campaign(election, "first", ttl=TTL_MS).ok()
+        waiters.append(clients[language, "waiter"].campaign(election, "second", ttl=TTL_MS))
+        clients[language, "observer"].observe(election).next()
         wait_for(lambda election=election: api.get("lock", name=election).ok()["waiterCount"],
                  "the waiter is queued", 60)
 

@@ -56,6 +56,7 @@ final class Player {
       case "respond" -> Transport.respond(id, new Transport.Response((int) command.number("status"),
           command.text("cell"), command.text("leader"), command.text("body")));
       case "fail" -> Transport.fail(id, command.text("error"));
+      case "close" -> ((Pool) fieldOfClient("pool")).close(); // Client.close would block
       case "advance" -> Scheduler.advance(command.number("toMs"));
       default -> throw new IllegalArgumentException("unknown command " + command);
     }
@@ -64,9 +65,13 @@ final class Player {
   private void connect(List<String> endpoints) throws ReflectiveOperationException {
     Scheduler.reset();
     client = Client.connect(endpoints);
-    Field field = Client.class.getDeclaredField("cell");
+    cell = (Cell) fieldOfClient("cell");
+  }
+
+  private Object fieldOfClient(String name) throws ReflectiveOperationException {
+    Field field = Client.class.getDeclaredField(name);
     field.setAccessible(true);
-    cell = (Cell) field.get(client);
+    return field.get(client);
   }
 
   private void ask(Answer asked) {
