@@ -66,7 +66,9 @@ def client_command(build: Build, language: str, directory: pathlib.Path,
     main = f"Java{kind.title()}"
     subprocess.run([program("javac"), "-encoding", "UTF-8", "-d", folder, HERE / f"{main}.java",
                     *package.glob("src/main/java/holdfast/*.java")], check=True)
-    return [program("java"), "-cp", str(folder), main]
+    # A crowd is short-lived, and the optimizing compiler would take a third of its CPU time.
+    flags = ["-XX:TieredStopAtLevel=1"] if kind == "leaders" else []
+    return [program("java"), *flags, "-cp", str(folder), main]
 
 
 class SteppedClient(contextlib.AbstractContextManager):
