@@ -90,8 +90,8 @@ kj::Promise<Outcome> SessionRequests::attempt(base::NodeId leader) {
 
   const kj::TimePoint now = exchange_.timer().now();
   list_.wait_ms = std::max<int64_t>((wait_until_ - now) / kj::MILLISECONDS, 0);
-  // The other half of the time is for the results to arrive, and for a retry of the slow calls.
-  list_.partial_after_ms = std::max<int64_t>((timeout_at_ - now) / kj::MILLISECONDS / 2, 1);
+  // The last quarter of the time is for the results to arrive, and for a retry of the slow calls.
+  list_.partial_after_ms = std::max<int64_t>((timeout_at_ - now) / kj::MILLISECONDS * 3 / 4, 1);
   if (leader != exchange_.service().view().self) {
     return exchange_.ask_once(leader, bytes - kBytesPerCall, forward_);
   }

@@ -22,8 +22,7 @@ struct ClientConnection;
 
 struct Renewed {
   std::optional<locks::Answer> answer;  // none: there is no command, or it is still queued
-  // Empty unless needs_holds(). A truncated list has each of the answer's grants that is still
-  // held.
+  // Empty unless needs_holds(). Even a truncated list has the answer's grants that are still held.
   LeaseHolds lease = {};
 };
 // The results before this one are too large. The outcome of the command is unknown.
