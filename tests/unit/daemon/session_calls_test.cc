@@ -1,4 +1,4 @@
-// Session calls on a real node, sent through both ends of Cell.sessions.
+// Session calls on a real node, sent through both ends of Cell.sessions, or through its fallback.
 #include "daemon/services/session_calls.h"
 
 #include <doctest/doctest.h>
@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/http/older_leader.h"
 #include "daemon/services/session_rpc.h"
 #include "rpc/limits.h"
 #include "tests/unit/daemon/served_cell.h"
@@ -100,6 +101,21 @@ struct SessionCell {
   Directory directory;
   Cell cell{directory.path()};
   TestSession root{cell, "root"}, alice{cell, "alice"}, bob{cell, "bob"};
+};
+
+// ClientRecord.command as the first leaders had it: they ignore all parameters but the command.
+class EarlyClientRecord final : public wire::ClientRecord::Server {
+ public:
+  explicit EarlyClientRecord(wire::ClientRecord::Client record) : record_(kj::mv(record)) {}
+
+  kj::Promise<void> command(CommandContext context) override {
+    auto request = record_.commandRequest();
+    request.setCommand(context.getParams().getCommand());
+    return context.tailCall(kj::mv(request));
+  }
+
+ private:
+  wire::ClientRecord::Client record_;
 };
 
 // The kind of the result, or the code of its error.
@@ -321,6 +337,25 @@ TEST_CASE_FIXTURE(SessionCell, "session calls: the pending calls of a connection
   CHECK(failure_of(bob, {full.calls}).empty());
   waiting.clear();
   cell.await([&] { return failure_of(alice, {full.calls}).empty(); });
+}
+
+TEST_CASE_FIXTURE(SessionCell, "session calls: the fallback needs no leader to report a queue") {
+  const Hold held = root.hold("held"), left = bob.hold("left");
+  TestSession closed(cell, "carol"), taker(cell, "dave");
+  closed.must(locks::CloseLease{closed.lease});
+  http::UpstreamCell leader{root.served};
+  for (TestSession* each : {&alice, &bob, &closed, &taker}) {
+    leader.records.emplace(each->client, kj::heap<EarlyClientRecord>(each->record));
+  }
+  SessionCalls list{{alice.acquiring("held"), bob.releasing(left), closed.changing(putting("k")),
+                     taker.acquiring("free"), root.renewing()}};
+  http::ask_older_leader(cell.loop.timer(), leader, list).wait(cell.loop.wait_scope());
+  CHECK(summary_of(list) == "no answer; done; refused: leaseNotFound; granted; no answer; ");
+  CHECK(lease_in(*list.calls[1].result).holds.empty());
+  CHECK(lease_in(*list.calls[3].result).holds.size() == 1);
+  CHECK(lease_in(*list.calls[4].result).holds == std::vector{held});
+  CHECK(table().describe("held").waiter_count == 1);
+  CHECK_FALSE(table().key("k"));
 }
 
 TEST_CASE("session calls: a pending list may outlive the node") {
