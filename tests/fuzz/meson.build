@@ -10,6 +10,7 @@ fuzz_targets = {
   'peer_messages.cc': node_dep,
   'peer_wire.cc': [node_dep, rpc_dep],
   'rpc_stream.cc': daemon_dep,
+  'session_calls.cc': daemon_dep,
   'tls_opening.cc': rpc_dep,
 }
 executable('make_seeds', 'make_seeds.cc', dependencies: daemon_dep, include_directories: root_inc,

@@ -86,7 +86,8 @@ class LeadingNode final : public daemon::NodeAccess {
       for (paxos::Outgoing& out : fx.paxos.messages) agree(out);
       answered |= answer_all(fx.replies);
       answered |= tell_queued(fx.queued);
-      answered |= answer_all(fx.renewals) | answer_all(fx.reads);
+      answered |= answer_all(fx.renewals);
+      answered |= answer_all(fx.reads);
       fed_ = !fx.paxos.messages.empty() || !fx.paxos.writes.empty() || !fx.paxos.reads.empty();
     } while (fed_);
     if (!ended_) answered |= event_polls_.look(node_.table(), now_);
