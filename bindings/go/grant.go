@@ -111,7 +111,7 @@ func (g *Grant) giveBack() error {
 
 func (g *Grant) sendRelease() error {
 	c, s := g.client, g.session
-	ctx, cancel := context.WithTimeout(c.cell.ctx, closeWithin)
+	ctx, cancel := withTimeout(c.cell.ctx, closeWithin)
 	defer cancel()
 	var err error
 	if s.lease.minHold > 0 {

@@ -1,6 +1,7 @@
 // The Node client's player, which players.py describes. It needs no hook in the package.
 "use strict";
 
+const dns = require("node:dns/promises");
 const { EventEmitter } = require("node:events");
 const http = require("node:http");
 const https = require("node:https");
@@ -11,6 +12,7 @@ const timers = require("node:timers");
 const CLOCK_ORIGIN_MS = 3600000;
 const NETWORK_ERRORS = {
   reset: "ECONNRESET", refused: "ECONNREFUSED", tls: "ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE",
+  descriptors: "EMFILE",
 };
 
 let atMs = 0;
@@ -101,6 +103,9 @@ class FakeRequest extends EventEmitter {
 
 http.request = https.request = (options) => new FakeRequest(options);
 
+let addresses = {}; // by host name
+dns.lookup = async (host) => addresses[host].map((address) => ({ address }));
+
 // -- the client -----------------------------------------------------------------------------------
 
 // The package keeps some of the functions above, so it is loaded after they have been replaced.
@@ -110,6 +115,7 @@ const { Client } = require(`${source}/client.js`);
 
 let client;
 const calls = new Map();
+const grants = new Map(); // by the name of their call, until they are released
 
 async function ask({ name, kind, path, ttlMs, waitMs }) {
   const change = { session: path.split("/")[3], kind };
@@ -136,17 +142,33 @@ async function lock(name, ttlMs) {
   calls.set(name, call);
   const grant = await client.lock(name, { ttlMs, signal: call.signal }).catch(() => null);
   report("finish", { name, result: grant ? "ok" : "failed" });
-  if (grant) grant.signal.addEventListener("abort", () => report("lose", { name }));
+  if (!grant) return;
+  grants.set(name, grant);
+  grant.signal.addEventListener("abort", () => grants.has(name) && report("lose", { name }));
+}
+
+function reportEnd(name, call) {
+  call.then(() => "ok", () => "failed").then((result) => report("finish", { name, result }));
 }
 
 const COMMANDS = {
-  connect({ endpoints }) {
+  connect({ endpoints, hosts }) {
+    addresses = hosts;
     [atMs, alarms] = [0, []]; // without its alarms, the previous trace's client never runs again
     client = new Client({ endpoints, logger() {} });
   },
   confirm: ({ cell }) => void client._cell.confirm(cell, new Scope()),
   start: ({ requests }) => requests.forEach(ask),
   lock: ({ names, ttlMs }) => names.forEach((name) => lock(name, ttlMs)),
+  release({ name }) {
+    const grant = grants.get(name);
+    grants.delete(name);
+    reportEnd(name, grant.release());
+  },
+  leader({ name, election }) {
+    calls.set(name, new global.AbortController());
+    reportEnd(name, client.leader(election, { signal: calls.get(name).signal }));
+  },
   cancel: ({ name }) => calls.get(name).abort(),
   respond: (command) => attempts[command.id].respond(command),
   fail: (command) => attempts[command.id].fail(command),

@@ -17,6 +17,7 @@ import (
 	"sort"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -25,7 +26,9 @@ const clockOrigin = time.Hour // the client takes a time of 0 to mean never
 
 type command struct {
 	Do, Name, Kind, Path, Cell, Leader, Body, Error string
+	Election                                        string
 	Endpoints, Names                                []string
+	Hosts                                           map[string][]string
 	Requests                                        []command
 	ID, Status, TTLMs, WaitMs, ToMs                 int
 }
@@ -34,6 +37,7 @@ type command struct {
 type player struct {
 	client  *Client
 	cancels map[string]context.CancelFunc
+	grants  sync.Map // by the name of their call
 
 	mutex   sync.Mutex
 	at      time.Duration
@@ -73,6 +77,7 @@ func (p *player) obey(c command) {
 	switch c.Do {
 	case "connect":
 		p.connect(c.Endpoints)
+		p.resolve(c.Hosts)
 	case "confirm":
 		go p.client.cell.confirm(context.Background(), c.Cell)
 	case "start":
@@ -85,6 +90,10 @@ func (p *player) obey(c command) {
 			go p.lock(p.newCall(name), name, milliseconds(c.TTLMs))
 			settle()
 		}
+	case "release":
+		go p.release(c.Name)
+	case "leader":
+		go p.readLeader(p.newCall(c.Name), c)
 	case "cancel":
 		p.cancels[c.Name]()
 	case "respond", "fail":
@@ -113,6 +122,16 @@ func (p *player) connect(endpoints []string) {
 	p.client, err = Connect(Config{Endpoints: endpoints, Logf: func(string, ...any) {}})
 	if err != nil {
 		panic(err)
+	}
+}
+
+// resolve gives the endpoints with host names their addresses, and prevents real lookups.
+func (p *player) resolve(hosts map[string][]string) {
+	for _, e := range p.client.cell.endpoints {
+		if addresses, isName := hosts[e.url.Hostname()]; isName {
+			e.addresses, e.resolving = addresses, true
+			close(e.resolved)
+		}
 	}
 }
 
@@ -149,13 +168,32 @@ func (p *player) ask(ctx context.Context, c command) {
 
 func (p *player) lock(ctx context.Context, name string, ttl time.Duration) {
 	g, err := p.client.Lock(ctx, name, WithTTL(ttl))
-	if err != nil {
-		p.report("finish", fields{"name": name, "result": "failed"})
+	if p.finish(name, err); err != nil {
 		return
 	}
-	p.report("finish", fields{"name": name, "result": "ok"})
+	p.grants.Store(name, g)
 	<-g.Context().Done()
-	p.report("lose", fields{"name": name})
+	if _, isUnreleased := p.grants.LoadAndDelete(name); isUnreleased {
+		p.report("lose", fields{"name": name})
+	}
+}
+
+func (p *player) release(name string) {
+	g, _ := p.grants.LoadAndDelete(name)
+	p.finish(name, g.(*Grant).Release())
+}
+
+func (p *player) readLeader(ctx context.Context, c command) {
+	_, err := p.client.Leader(ctx, c.Election)
+	p.finish(c.Name, err)
+}
+
+func (p *player) finish(name string, err error) {
+	result := "ok"
+	if err != nil {
+		result = "failed"
+	}
+	p.report("finish", fields{"name": name, "result": result})
 }
 
 func (p *player) report(action string, details fields) {
@@ -168,9 +206,10 @@ func (p *player) report(action string, details fields) {
 // -- the network ----------------------------------------------------------------------------------
 
 var networkErrors = map[string]error{
-	"reset":   errors.New("connection reset"),
-	"refused": &net.OpError{Op: "dial", Err: errors.New("connection refused")},
-	"tls":     errors.New("remote error: tls: bad certificate"),
+	"reset":       errors.New("connection reset"),
+	"refused":     &net.OpError{Op: "dial", Err: errors.New("connection refused")},
+	"tls":         errors.New("remote error: tls: bad certificate"),
+	"descriptors": syscall.EMFILE,
 }
 
 func (p *player) roundTrip(conn *http.Transport, call *http.Request) (*http.Response, error) {

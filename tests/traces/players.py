@@ -4,13 +4,15 @@ A player reads one JSON command per line. It runs the client until nothing is le
 virtual time, and prints one line: a JSON list of reports, each with `action` and `atMs`.
 
     `do`      fields                          the player
-    connect   endpoints                       replaces its client, and sets the clock to 0
+    connect   endpoints, hosts                replaces its client, and sets the clock to 0
     confirm   cell                            starts the survey that binds the client to this cell
     start     requests                        starts these requests together, below the public API
     lock      names, ttlMs                    calls the public API for each name
+    release   name                            releases the grant of that call
+    leader    name, election                  reads that election's leader with the public API
     cancel    name                            cancels that request or call
     respond   id, status, cell, leader, body  delivers the response to an attempt
-    fail      id, error                       fails an attempt with `reset`, `refused` or `tls`
+    fail      id, error                       fails an attempt with one of the README's causes
     close                                     starts to close the client
     advance   toMs                            runs the timers up to and including this time
 
@@ -30,6 +32,7 @@ import subprocess
 
 HERE = pathlib.Path(__file__).resolve().parent
 BINDINGS = HERE.parents[1] / "bindings"
+HOSTS = {"xy.invalid": ["127.99.0.24", "127.99.0.25"]}  # the addresses of the nodes x and y
 # A short-lived JVM spends more CPU time on its optimizing compiler than that saves.
 SHORT_JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
@@ -55,7 +58,10 @@ def java_sources():
 def build_java(directory):
     subprocess.run(["javac", *(f"-J{option}" for option in SHORT_JVM), "-d", directory,
                     *java_sources()], check=True)
-    return ["java", *SHORT_JVM, "-cp", directory, "holdfast.Player"]
+    hosts = directory / "hosts"
+    hosts.write_text("".join(f"{address} {name}\n" for name in HOSTS for address in HOSTS[name]))
+    return ["java", *SHORT_JVM, f"-Djdk.net.hosts.file={hosts}", "-cp", directory,
+            "holdfast.Player"]
 
 
 # Each builds in an empty directory, and returns the player's command line.

@@ -8,12 +8,15 @@ import dataclasses
 import json
 import re
 
+from players import HOSTS
+
 OWN_CELL, OTHER_CELL = "1111111111111111", "2222222222222222"
 DEFAULT_TTL_MS = 60_000
+ELECTION = "election"
 WAITS_MS = {"open": 0, "acquire": 100, "release": 0, "renew": 0, "poll": 5000, "read": 0}
 STATUSES = {"unavailable": 503, "unauthenticated": 403, "permissionDenied": 403, "notFound": 404,
             "leaseNotFound": 410, "unknownHost": 421, "queued": 423, "resourceExhausted": 429}
-ROUTES = {"sessions": "open", "status": "check"}  # by the last part of the path
+ROUTES = {"sessions": "open", "status": "check", "lock": "leader"}  # by the last part of the path
 RANGE = re.compile(r"\{(\d+)\.\.(\d+)\}")
 
 
@@ -23,7 +26,7 @@ class NotPending(Exception):
 
 def address_of(node):
     """No player opens a socket, so these addresses are never used."""
-    return f"127.99.0.{ord(node) - ord('a') + 1}:7"
+    return f"{node}:7" if node in HOSTS else f"127.99.0.{ord(node) - ord('a') + 1}:7"
 
 
 def node_at(host):
@@ -117,7 +120,7 @@ class Replay:
         pin = [f"cell:{OWN_CELL}"] if "pinned" in words else []
         endpoints = [("https://" if tls in (node, "all") else "") + address_of(node)
                      for node in nodes]
-        self._tell("connect", endpoints=endpoints + pin)
+        self._tell("connect", endpoints=endpoints + pin, hosts=HOSTS)
         if "unconfirmed" not in words:
             # A survey without responses confirms the cell, and leaves no connection behind.
             for report in self._player.obey("confirm", cell=OWN_CELL):
@@ -132,11 +135,17 @@ class Replay:
     def on_lock(self, names, ttl=DEFAULT_TTL_MS):
         self._tell("lock", names=names_in(names), ttlMs=int(ttl))
 
+    def on_release(self, name):
+        self._tell("release", name=name)
+
+    def on_leader(self, name):
+        self._tell("leader", name=name, election=ELECTION)
+
     def on_cancel(self, name):
         self._tell("cancel", name=name)
 
     def on_fail(self, name, error):
-        assert error in ("reset", "refused", "tls"), f"unknown network error {error}"
+        assert error in ("reset", "refused", "tls", "descriptors"), f"unknown cause {error}"
         self._tell("fail", id=self._take_pending(name).id, error=error)
 
     def on_respond(self, name, result, leader=None, cell="own", session=None, members=0):
@@ -150,6 +159,8 @@ class Replay:
         elif session:
             self._ttls_ms[session] = attempt.body["ttlMs"]
             status, body = 200, {"session": f"{cell_id}-{session}", **self._lease(session)}
+        elif attempt.route == "leader":
+            status, body = 200, {"name": ELECTION, "holders": [], "waiters": []}
         elif attempt.route in ("check", "read"):
             status, body = 200, {"cell": cell_id, "nodes": [{}] * int(members)}
         else:
@@ -174,9 +185,11 @@ class Replay:
         return self._grant(attempt.sessions[0], attempt.body)
 
     def _grant(self, session, asked):
-        """Only an acquire of `lock` asks for locks."""
+        """Only the changes of the public API name locks."""
         granted = [{"lock": each["name"], "token": "1"} for each in asked.get("locks", [])]
         self._holds[session] += granted
+        if "lock" in asked:
+            self._holds[session] = []
         return {**self._lease(session), **({"granted": granted} if granted else {})}
 
     def _lease(self, session):

@@ -54,23 +54,20 @@ class Stall:
         wait_for(lambda: self.responses, "the node responds", 60)
 
 
-def hold_without_opening(client, gateway, name, ttl, rule=lambda step, forward: forward()):
-    """Returns a grant in a session that the client has kept, or None."""
-    gateway.rule = lambda step, forward: UNAVAILABLE if step == "open" else rule(step, forward)
-    for _ in range(20):
-        since, call = len(gateway.steps), client.lock(name, ttl=ttl)
-        wait_for(lambda call=call, since=since: call.is_over or "open" in gateway.steps[since:],
-                 "a grant or an opening", 60)
-        call.cancel()
-        if call.reply().kind == "ok":
-            return call
-    return None
+def lock_at_the_quota(client, gateway, name, rule=lambda step, forward: forward()):
+    """No session can be opened, so the call waits for any withdrawal, and needs a kept session."""
+    gateway.rule = lambda step, forward: AT_THE_QUOTA if step == "open" else rule(step, forward)
+    return client.lock(name, ttl=600_000)
 
 
 def hold_at_the_quota(client, gateway, name):
-    """No session can be opened, so the call waits for the withdrawn one, and reuses it."""
-    gateway.rule = lambda step, forward: AT_THE_QUOTA if step == "open" else forward()
-    return client.hold(name, ttl=600_000)
+    call = lock_at_the_quota(client, gateway, name)
+    call.ok()
+    return call
+
+
+def has_kept_a_session(client, gateway, name):
+    return lock_at_the_quota(client, gateway, name, gateway.rule).reply().kind != "failed"
 
 
 def test_the_session_of_an_acquire_that_timed_out_is_reused(start, gateway, api, name):
@@ -128,7 +125,7 @@ def test_a_session_is_deleted_if_its_withdrawal_is_rejected(start, gateway, api,
         (403, json.dumps(rejection).encode()) if each == step else stalling(each, forward))
     assert stall.cancel(client.lock(name, ttl=600_000))
     wait_for(lambda: step in gateway.steps, "the client withdraws", 60)
-    assert not hold_without_opening(client, gateway, name + "2", 600_000, gateway.rule)
+    assert not has_kept_a_session(client, gateway, name + "2")
     wait_for(lambda: not holders(api, name), "the lock is free", 60)
 
 
@@ -140,7 +137,7 @@ def test_a_session_is_deleted_if_its_withdrawal_gets_no_response(start, gateway,
     api.wait_waiters(name)
     call.cancel()
     wait_for(lambda: stall.arrivals, "the client withdraws", 60)
-    assert not hold_without_opening(client, gateway, name + "2", 600_000, gateway.rule)
+    assert not has_kept_a_session(client, gateway, name + "2")
     if closes:
         client.call("close").ok()
     wait_for(lambda: not leases_of(api, client), "the session is deleted", 60)
@@ -155,7 +152,7 @@ def test_an_abandoned_opening_is_not_used_if_the_endpoints_show_two_cells(
     assert stall.cancel(client.lock(name, ttl=600_000))
     stall.resume()
     wait_for(lambda: STATUS in other.steps, "the client checks the cell", 60)
-    assert not hold_without_opening(client, gateway, name, 600_000)
+    assert not has_kept_a_session(client, gateway, name)
     wait_for(lambda: not leases_of(Api(gateway.node), client), "the session is deleted", 60)
 
 

@@ -37,7 +37,7 @@ def put_on_path(name, programs, directory, monkeypatch):
 
 def repeat_tests(files, cases):
     """Runs the cases of these files that match the expression. Returns pytest's summary."""
-    paths = map(pathlib.Path(__file__).with_name, files)
+    paths = [pathlib.Path(__file__).parent / each for each in files]
     done = subprocess.run(
         [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "-k", cases, *paths],
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)

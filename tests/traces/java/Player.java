@@ -22,10 +22,12 @@ final class Player {
   private static final List<Map<String, ?>> REPORTS = new ArrayList<>();
 
   private final Map<String, Runnable> cancels = new HashMap<>();
+  private final Map<String, Grant> grants = new HashMap<>(); // by the name of their call
   private Client client;
   private Cell cell;
 
-  public static void main(String[] args) throws IOException, ReflectiveOperationException {
+  public static void main(String[] args)
+      throws IOException, HoldfastException, ReflectiveOperationException {
     LogManager.getLogManager().reset(); // discards the client's warnings
     Pace.random = (least, bound) -> bound - 1;
     var player = new Player();
@@ -44,7 +46,7 @@ final class Player {
     REPORTS.add(report);
   }
 
-  private void obey(Answer command) throws ReflectiveOperationException {
+  private void obey(Answer command) throws HoldfastException, ReflectiveOperationException {
     int id = (int) command.number("id");
     switch (command.text("do")) {
       case "connect" -> connect(command.list("endpoints").stream().map(String::valueOf).toList());
@@ -52,6 +54,9 @@ final class Player {
       case "start" -> command.objects("requests").forEach(this::ask);
       case "lock" ->
           command.list("names").forEach(name -> lock((String) name, command.number("ttlMs")));
+      case "release" ->
+          reportEnd(command.text("name"), grants.get(command.text("name")).releaseAsync());
+      case "leader" -> readLeader(command.text("name"), command.text("election"));
       case "cancel" -> cancels.get(command.text("name")).run();
       case "respond" -> Transport.respond(id, new Transport.Response((int) command.number("status"),
           command.text("cell"), command.text("leader"), command.text("body")));
@@ -101,8 +106,20 @@ final class Player {
     CompletableFuture<Grant> call =
         client.lockAsync(name, LockOptions.defaults().withTtl(Duration.ofMillis(ttlMs)));
     cancels.put(name, () -> call.cancel(false));
-    call.whenComplete((grant, error) ->
-        report("finish", Map.of("name", name, "result", error == null ? "ok" : "failed")));
+    reportEnd(name, call.thenAccept(grant -> grants.put(name, grant)));
     call.thenCompose(Grant::lost).thenRun(() -> report("lose", Map.of("name", name)));
+  }
+
+  /** Client.leader would block this thread, so this starts the same read without waiting. */
+  private void readLeader(String name, String election) throws HoldfastException {
+    Request request = Reads.lock(election);
+    var scope = new Scope();
+    cancels.put(name, () -> scope.end(new CancellationException()));
+    reportEnd(name, cell.within(Cell.OPEN_WITHIN_MS, scope).run(own -> cell.askOwn(request, own)));
+  }
+
+  private static void reportEnd(String name, CompletableFuture<?> call) {
+    call.whenComplete((result, error) ->
+        report("finish", Map.of("name", name, "result", error == null ? "ok" : "failed")));
   }
 }

@@ -1,6 +1,7 @@
 package holdfast;
 
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.net.ConnectException;
 import java.net.http.HttpRequest;
 import java.nio.ByteBuffer;
@@ -28,7 +29,8 @@ final class Transport {
   Transport(SSLContext context, String name, Executor executor) {}
 
   static boolean lacksDescriptors(Throwable error) {
-    return false;
+    return error != null
+        && (error instanceof UncheckedIOException || lacksDescriptors(error.getCause()));
   }
 
   static void respond(int id, Response response) {
@@ -45,6 +47,7 @@ final class Transport {
     CALLS.get(id).response.completeExceptionally(Map.of(
         "reset", new IOException("connection reset"),
         "refused", new ConnectException(),
+        "descriptors", new UncheckedIOException(new IOException("Too many open files")),
         "tls", new SSLHandshakeException("Received fatal alert: bad_certificate")).get(error));
   }
 
