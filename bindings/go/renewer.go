@@ -158,7 +158,9 @@ func (r *renewer) scan() {
 				atRisk = append(atRisk, lock)
 			}
 		}
-		if at >= e.renewAt && at >= e.notBefore {
+		if r.reliesOnPolls(e, at) {
+			wakeAt(e.pollOverdueAt)
+		} else if at >= e.renewAt && at >= e.notBefore {
 			r.due = append(r.due, e)
 		} else if e.isNearlyDue(at) {
 			r.nearlyDue = append(r.nearlyDue, e)
@@ -172,6 +174,13 @@ func (r *renewer) scan() {
 	}
 	sort.Slice(r.due, func(i, j int) bool { return r.due[i].rank() < r.due[j].rank() })
 	r.startDue()
+}
+
+// reliesOnPolls reports whether a waiter's renewal needn't be retried yet: its polls extend the
+// lease, but the renewer gets no responses, probably because handshakes are slow.
+func (r *renewer) reliesOnPolls(e *entry, at time.Duration) bool {
+	return at < e.pollOverdueAt && e.last != (target{}) && e.last.usesTLS() &&
+		time.Duration(r.pool.answeredAt.Load()) < e.sent
 }
 
 func (r *renewer) startDue() {

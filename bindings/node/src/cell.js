@@ -190,4 +190,4 @@ class Cell {
   }
 }
 
-module.exports = { CLOSE_WITHIN_MS, Cell, OPEN_WITHIN_MS };
+module.exports = { CLOSE_WITHIN_MS, Cell, LONGEST_WAIT_MS, OPEN_WITHIN_MS };

@@ -2,7 +2,7 @@
 "use strict";
 
 const { Scope, scoped } = require("./abort.js");
-const { CLOSE_WITHIN_MS, OPEN_WITHIN_MS } = require("./cell.js");
+const { CLOSE_WITHIN_MS, LONGEST_WAIT_MS, OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { closed, hasCode, invalid, lost } = require("./errors.js");
 const { owner } = require("./owner.js");
@@ -116,6 +116,8 @@ class Lease {
     this.sent = -Infinity;
     this.deadline = -Infinity;
     this.renewAt = -Infinity;
+    /** When the next poll is overdue, if a poll last extended the lease. */
+    this.pollOverdueAt = -Infinity;
     /** When the grant's maximum hold time ends. */
     this.endsAt = Infinity;
     /** The number of renewal attempts since the lease was last extended. */
@@ -194,11 +196,13 @@ class Lease {
   }
 
   /** @param {Answer} answer */
-  _extend({ sent, validForMs }) {
+  _extend({ sent, validForMs, error: queued }) {
     if (sent + validForMs <= this.deadline) return;
     const { ttlMs } = this.terms;
     [this.sent, this.misses, this.renewal, this.failure] = [sent, 0, undefined, undefined];
     this.deadline = sent + validForMs;
+    this.pollOverdueAt =
+      queued ? now() + Math.min(ttlMs / 3, LONGEST_WAIT_MS) + this.attemptTimeout : -Infinity;
     // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have to
     // cancel the checkpoint, which takes a disk write.
     this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));

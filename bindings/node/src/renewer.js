@@ -200,12 +200,24 @@ class Renewer {
       // A lease that joined a failing batch will be late too.
       if (lease.lock && (isLate || lease.misses > 1)) atRisk.push(lease.lock);
       if (renewal && this._current.has(renewal)) continue;
-      if (at >= renewAt) this._due.push(lease);
+      if (this._reliesOnPolls(lease, at)) next = Math.min(next, lease.pollOverdueAt);
+      else if (at >= renewAt) this._due.push(lease);
       else if (at >= (sent + renewAt) / 2) this._nearlyDue.push(lease);
     }
     this._due.sort((one, other) => placeOf(other) - placeOf(one));
     if (isOverdue) this._log.overdue(atRisk, this._router.describeOutage());
     return next;
+  }
+
+  /**
+   * True if a waiter's renewal needn't be retried yet: its polls extend the lease, but the renewer
+   * gets no responses, probably because handshakes are slow.
+   * @param {Lease} lease
+   * @param {number} at
+   */
+  _reliesOnPolls({ pollOverdueAt, renewal, sent }, at) {
+    return at < pollOverdueAt && !!renewal && renewal.attempt.target.endpoint.hasTls &&
+      this._connections.servedAt < sent;
   }
 
   _startRenewals() {

@@ -66,7 +66,7 @@ final class Connections {
    * or if our own HTTP threads are behind.
    */
   void reconnectAfter(Attempt overdue) {
-    if (!hasServedSince(overdue) && !workers.isBehind()) {
+    if (!hasServedSince(overdue.sentMs) && !workers.isBehind()) {
       // At the thread limit, keep the old transport. Its replacement would need a new thread.
       retire(each -> each.mayHaveIdleConnections() && Threads.canStart());
     }
@@ -84,8 +84,8 @@ final class Connections {
     return transport != null && transport.mayHaveIdleConnection(authorities.get(target));
   }
 
-  boolean hasServedSince(Attempt attempt) {
-    return servedAtMs > attempt.sentMs;
+  boolean hasServedSince(long ms) {
+    return servedAtMs > ms;
   }
 
   void noteServed() {
@@ -113,7 +113,7 @@ final class Connections {
    */
   private boolean isCutOff(Attempt attempt, int status) {
     return status == 503 && Clock.nowMs() - attempt.sentMs > SLOW_REJECTION_MS
-        && hasServedSince(attempt);
+        && hasServedSince(attempt.sentMs);
   }
 
   private void finish(Attempt attempt, Transport.Response response, Throwable error) {

@@ -49,6 +49,9 @@ final class Lease {
 
   long renewAtMs;
 
+  /** When the next poll is overdue, if a poll last extended the lease. */
+  long pollOverdueAtMs;
+
   /** The grant's first lock, or null without a grant. */
   String lock;
 
@@ -247,6 +250,8 @@ final class Lease {
       misses = 0;
       renewal = null;
       failure = null;
+      pollOverdueAtMs = !HoldfastException.hasCode(answer.error(), "queued") ? Long.MIN_VALUE
+          : Clock.nowMs() + Math.min(ttlMs / 3, Session.LONGEST_WAIT_MS) + attemptTimeoutMs;
       // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have
       // to cancel the checkpoint, which takes a disk write.
       renewAtMs = sentMs + (ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000));

@@ -153,7 +153,8 @@ final class Renewer {
     // If a waiter's polls cancelled this attempt by extending the lease, the renewer would never
     // finish a handshake that takes longer than a poll, and would keep starting new ones.
     boolean isOldestHandshake = renewal == underWay.iterator().next()
-        && attempt.target.endpoint().usesTls() && !renewal.connections.hasServedSince(attempt);
+        && attempt.target.endpoint().usesTls()
+        && !renewal.connections.hasServedSince(attempt.sentMs);
     return renewal.leases.stream().anyMatch(lease -> lease.isAliveAt(nowMs) && (isOldestHandshake
         || (renewal.isProbe ? answeredAtMs : lease.sentMs) <= attempt.sentMs));
   }
@@ -177,7 +178,10 @@ final class Renewer {
       if (lease.lock != null && (isLate || lease.misses > 1)) {
         atRisk.add(lease.lock);
       }
-      if (nowMs >= (lease.sentMs + lease.renewAtMs) / 2 && !current.contains(lease.renewal)) {
+      if (reliesOnPolls(lease, nowMs)) {
+        nextMs = Math.min(nextMs, lease.pollOverdueAtMs);
+      } else if (nowMs >= (lease.sentMs + lease.renewAtMs) / 2
+          && !current.contains(lease.renewal)) {
         (isDue ? due : nearlyDue).add(lease);
       }
     }
@@ -188,6 +192,16 @@ final class Renewer {
       log.overdue(atRisk, router.describeOutage());
     }
     return nextMs;
+  }
+
+  /**
+   * True if a waiter's renewal needn't be retried yet: its polls extend the lease, but the renewer
+   * gets no responses, probably because handshakes are slow.
+   */
+  private boolean reliesOnPolls(Lease lease, long nowMs) {
+    return nowMs < lease.pollOverdueAtMs && lease.renewal != null
+        && lease.renewal.attempt.target.endpoint().usesTls()
+        && !connections.hasServedSince(lease.sentMs);
   }
 
   private void startRenewals() {

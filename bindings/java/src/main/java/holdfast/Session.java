@@ -9,7 +9,7 @@ import java.util.concurrent.CompletableFuture;
 
 /** Sends one lease's acquires and releases, with sequence numbers. Callers send one at a time. */
 final class Session {
-  private static final long LONGEST_WAIT_MS = 5000;
+  static final long LONGEST_WAIT_MS = 5000;
   private static final long POLL_EVERY_MS = 1000; // for a waiter that can't long-poll
 
   /** The body and the deadline of an acquire. */
