@@ -83,7 +83,9 @@ def test_clients_with_tls_start_at_each_near_node(commands, language, stack, nam
     for number in range(MOST_CLIENTS):
         with Driver(commands(language)[0], endpoints, variables(cell.admin)) as client:
             client.hold(f"{name}/{number}", ttl=60_000)
+            wait_for(lambda: all("renew" in gateway.steps for gateway in near if gateway.changes),
+                     "the renewer connects to the chosen node")
         assert not distant.changes
         if all(gateway.changes for gateway in near):
             break
-    assert all(gateway.changes and "renew" in gateway.steps for gateway in near)
+    assert all(gateway.changes for gateway in near)
