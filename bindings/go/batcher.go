@@ -210,7 +210,7 @@ func (b *batcher) exchange(to target, full *batch) []outcome {
 
 // finalOutcomes decodes a response in one pass, if all its results are final and from the client's
 // own cell. It returns nil for any other, whose results must be read separately, so that a
-// malformed one fails only its own change.
+// malformed one fails only its own change. Changes have no request.check that it would have to run.
 func finalOutcomes(whole response, members []member) []outcome {
 	type result struct {
 		Status int

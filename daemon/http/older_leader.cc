@@ -3,6 +3,7 @@
 #include <kj/vector.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "daemon/http/changes.h"
@@ -13,12 +14,15 @@
 namespace holdfast::daemon::http {
 namespace {
 
+using SentCommand = kj::Promise<capnp::Response<wire::ClientRecord::CommandResults>>;
+
 constexpr auto kPollQueueEvery = 50 * kj::MILLISECONDS;
 
 // What the calls of one list share.
 struct OlderList {
   kj::Timer& timer;
   UpstreamCell& leader;
+  const bool has_rules;
   const bool waits;  // for the grant of a queued acquire
   const bool is_low_priority;
   const kj::TimePoint poll_from;
@@ -29,15 +33,12 @@ class OlderCall {
  public:
   OlderCall(OlderList& list, SessionCall& call) : list_(list), call_(call) {}
 
-  // A8: a release precedes the renewal, which it may make possible. Other commands follow it.
   kj::Promise<void> run() {
-    const bool is_release = call_.body_as<locks::Release>() != nullptr;
-    const bool follows_renewal = call_.command && !is_release;
-    return (is_release ? execute() : kj::READY_NOW)
-        .then([this] { return renew(); })
-        .then([this, follows_renewal] {
-          return follows_renewal && !call_.result ? execute() : kj::READY_NOW;
-        })
+    auto renewal = renew();
+    std::optional<SentCommand> sent;
+    if (accompanies_renewal()) sent = send_command();
+    return renewal
+        .then([this, sent = kj::mv(sent)]() mutable { return after_renewal(kj::mv(sent)); })
         .then([this] { return call_.result ? kj::READY_NOW : list_holds(); })
         .then([this] {
           if (!call_.result) call_.result = std::move(renewed_);
@@ -45,6 +46,28 @@ class OlderCall {
   }
 
  private:
+  // A8, without early acquires, which the leader may not know. Waiting for the renewal costs two
+  // round trips, which with a distant leader can exceed the request's timeout.
+  bool accompanies_renewal() const {
+    if (call_.body_as<locks::Release>()) return true;
+    return call_.command && !call_.body_as<locks::Txn>() && !list_.has_rules;
+  }
+
+  kj::Promise<void> after_renewal(std::optional<SentCommand> sent) {
+    if (!call_.result) {
+      return call_.command ? await(sent ? kj::mv(*sent) : send_command()) : kj::READY_NOW;
+    }
+    const bool is_denied =
+        std::get<base::Error>(*call_.result).code == base::ErrorCode::kPermissionDenied;
+    if (!is_denied || !call_.body_as<locks::Release>()) return kj::READY_NOW;
+    // A8: the release may remove the forbidden hold that made the renewal fail.
+    call_.result.reset();
+    return await(kj::mv(*sent)).then([this] {
+      is_listed_ = false;  // L7: that list is older than the next renewal
+      return renew();
+    });
+  }
+
   kj::Promise<void> renew() {
     auto request = list_.leader.capability.renewRequest(kSmallRequest);
     request.initLeases(1).set(0, call_.lease.value);
@@ -56,26 +79,31 @@ class OlderCall {
         call_.result = rpc::read_error(results.getRefusal());
       } else if (results.getAlive().size() != 1 || !results.getAlive()[0]) {
         call_.result = locks::lease_not_found(call_.lease);
-      } else {
-        is_renewed_ = true;
-        if (results.getHolds().size() == 1) hold_count_ = results.getHolds()[0];
+      } else if (results.getHolds().size() == 1) {
+        hold_count_ = results.getHolds()[0];
       }
     });
   }
 
-  kj::Promise<void> execute() {
+  bool may_queue() const {
     const auto* acquire = call_.body_as<locks::Acquire>();
-    const bool may_queue = acquire != nullptr && acquire->wait;
+    return acquire != nullptr && acquire->wait;
+  }
+
+  SentCommand send_command() const {
     auto request = command_request(list_.leader, *call_.command);
-    request.setReturnsQueued(may_queue && !list_.waits);
-    // L7: holds that were listed before the renewal are of no use.
-    if (is_renewed_) request.setShowLease(call_.lease.value);
-    auto answered = request.send().then([this](auto&& results) {
+    request.setReturnsQueued(may_queue() && !list_.waits);
+    request.setShowLease(call_.lease.value);
+    return request.send();
+  }
+
+  kj::Promise<void> await(SentCommand sent) {
+    auto answered = sent.then([this](auto&& results) {
       if (!results.getQueued()) renewed_.answer = rpc::read_answer(results.getAnswer());
       is_listed_ = results.hasLease();
       if (is_listed_) renewed_.lease = read_lease_holds(results.getLease());
     });
-    return may_queue ? answered.exclusiveJoin(when_queued(list_.poll_from)) : kj::mv(answered);
+    return may_queue() ? answered.exclusiveJoin(when_queued(list_.poll_from)) : kj::mv(answered);
   }
 
   // Resolves at `at`, or later once the acquire is really queued, which a slow disk can delay.
@@ -141,7 +169,6 @@ class OlderCall {
   OlderList& list_;
   SessionCall& call_;  // a step that fails sets its result, and the other steps are then skipped
   Renewed renewed_;
-  bool is_renewed_ = false;
   bool is_listed_ = false;   // the holds came with the command's response
   uint32_t hold_count_ = 0;  // as reported by the renewal
   bool has_reserved_ = false;
@@ -150,11 +177,12 @@ class OlderCall {
 
 }  // namespace
 
-kj::Promise<void> ask_older_leader(kj::Timer& timer, UpstreamCell& leader, SessionCalls& list) {
+kj::Promise<void> ask_older_leader(kj::Timer& timer, UpstreamCell& leader, bool has_rules,
+                                   SessionCalls& list) {
   const kj::TimePoint poll_from =
       timer.now() + std::max(list.wait_ms, kShortestWaitMs) * kj::MILLISECONDS;
   auto shared = kj::heap<OlderList>(
-      OlderList{timer, leader, list.wait_ms != 0, list.is_low_priority, poll_from});
+      OlderList{timer, leader, has_rules, list.wait_ms != 0, list.is_low_priority, poll_from});
   kj::Vector<kj::Promise<void>> done;
   for (SessionCall& call : list.calls) {
     if (call.result) continue;

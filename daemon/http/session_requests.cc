@@ -6,6 +6,7 @@
 #include "daemon/http/older_leader.h"
 #include "daemon/http/session_answers.h"
 #include "daemon/http/sessions.h"
+#include "daemon/services/client_commands.h"
 #include "daemon/services/session_rpc.h"
 
 namespace holdfast::daemon::http {
@@ -102,7 +103,8 @@ kj::Promise<Outcome> SessionRequests::attempt(base::NodeId leader) {
 
 kj::Promise<Outcome> SessionRequests::forward(UpstreamCell& leader) {
   if (leader.lacks_sessions) {
-    return ask_older_leader(exchange_.timer(), leader, list_).then([this] {
+    const bool has_rules = exchange_.client().access.rules_enabled();
+    return ask_older_leader(exchange_.timer(), leader, has_rules, list_).then([this] {
       return reopen_failed();
     });
   }

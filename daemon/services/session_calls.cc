@@ -10,6 +10,9 @@
 namespace holdfast::daemon {
 namespace {
 
+// More holds than this wait for their turn, even if each lease has only a few.
+constexpr size_t kFewHoldsInList = 256;
+
 // Executes one list in two phases. First its calls run independently, until the node has replied to
 // them. Then the holds of all their leases are listed at once.
 //
@@ -54,9 +57,18 @@ class RunningList final : private RunningCall::Observer {
     return access_.table().holds_of(call.lease) > kFewHolds;
   }
 
+  bool is_quick_to_list() const {
+    size_t holds = 0;
+    for (const SessionCall* call : open_) {
+      if (has_many_holds(*call)) return false;
+      holds += access_.table().holds_of(call->lease);
+    }
+    return holds <= kFewHoldsInList;
+  }
+
   kj::Promise<void> list_holds_in_turn() {
     if (!*connection_.access_alive) return KJ_EXCEPTION(DISCONNECTED, "the node is stopping");
-    if (std::ranges::none_of(open_, [this](const auto* call) { return has_many_holds(*call); })) {
+    if (is_quick_to_list()) {
       store_results();
       return kj::READY_NOW;
     }

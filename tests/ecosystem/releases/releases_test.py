@@ -14,6 +14,8 @@ import pytest
 from cell import ROOT, Cell, binary, wait_for
 from http_api import Api, acquiring
 from load import Load
+from network import Network
+from packet_delay import round_trip
 from released import LEVELS, PREVIOUS, build_of
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 from upgrades import install, levels
@@ -219,3 +221,21 @@ def test_a_follower_forwards_to_a_leader_that_is_upgraded_and_then_downgraded():
             result = session.acquire(f"new/{step}").ok()
             assert result["holdCount"] == 2049 + step > len(result["holds"])
             assert result["holds"][-1] == result["granted"][0]
+
+
+@pytest.mark.needs("networks", "TUN devices")
+def test_a_follower_completes_changes_at_a_distant_leader_of_the_previous_release():
+    """The node's timeout of 3 s allows the two round trips that each change needs, but not four."""
+    with Network(1, 2, 3, "client") as network, Cell(
+            start=False, network=network, args=["--election", "10s"]) as cell:
+        cell.nodes[1].program = build_of(PREVIOUS) / NEWER
+        cell.start()
+        if cell.wait_leader(timeout=60) != 1:
+            cell.change("leader", "transfer", 1)
+        with network.inside("client"):
+            api = Api(cell.nodes[2].address, is_checked=False)
+            holder, other = api.open(), api.open()
+            token = holder.hold("a")
+            with round_trip(network, 0.8, 1, [2, 3]):
+                holder.post("release", lock="a", token=token).ok()
+                other.acquire("a", wait=False).ok()

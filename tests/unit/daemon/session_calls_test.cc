@@ -349,13 +349,47 @@ TEST_CASE_FIXTURE(SessionCell, "session calls: the fallback needs no leader to r
   }
   SessionCalls list{{alice.acquiring("held"), bob.releasing(left), closed.changing(putting("k")),
                      taker.acquiring("free"), root.renewing()}};
-  http::ask_older_leader(cell.loop.timer(), leader, list).wait(cell.loop.wait_scope());
+  http::ask_older_leader(cell.loop.timer(), leader, false, list).wait(cell.loop.wait_scope());
   CHECK(summary_of(list) == "no answer; done; refused: leaseNotFound; granted; no answer; ");
   CHECK(lease_in(*list.calls[1].result).holds.empty());
   CHECK(lease_in(*list.calls[3].result).holds.size() == 1);
   CHECK(lease_in(*list.calls[4].result).holds == std::vector{held});
   CHECK(table().describe("held").waiter_count == 1);
   CHECK_FALSE(table().key("k"));
+}
+
+TEST_CASE_FIXTURE(SessionCell,
+                  "session calls: in the fallback, a forbidden hold blocks an acquire") {
+  const Hold forbidden = alice.hold("b/x"), allowed = alice.hold("a/x");
+  root.must(locks::SetRule{{"b/", "alice"}, base::Right::kUse});
+  enable_rules();
+  root.must(locks::SetRule{{"b/", "alice"}, base::Right::kRead});
+  http::UpstreamCell leader{alice.served};
+  const auto ask = [&](SessionCall call) {
+    SessionCalls list{{std::move(call)}};
+    http::ask_older_leader(cell.loop.timer(), leader, true, list).wait(cell.loop.wait_scope());
+    return summary_of(list);
+  };
+  CHECK(ask(alice.acquiring("a/y")) == "refused: permissionDenied; ");
+  CHECK(ask(alice.releasing(allowed)) == "refused: permissionDenied; ");
+  CHECK(ask(alice.releasing(forbidden)) == "done; ");
+  CHECK(table().holds_of(alice.lease) == 0);
+}
+
+TEST_CASE_FIXTURE(SessionCell, "session calls: many short lists of holds wait for their turn") {
+  for (int i = 0; i < 3; ++i) alice.hold(fmt::format("a/{}", i));
+  const rpc::Proof proof{.channel = rpc::Proof::Channel::kTls, .principal = {.name = "alice"}};
+  const auto handle = std::make_shared<NoConnection>(false, proof);
+  const auto connection = ClientService(cell.driver, {}).connect(proof);
+  const auto uses_queue = [&](size_t calls) {
+    const auto lane = AnswerQueue::urgent_lane(handle);
+    SessionCalls list{std::vector(calls, alice.renewing())};
+    run_session_calls(*connection, lane, list).wait(cell.loop.wait_scope());
+    CHECK(lease_in(*list.calls.back().result).holds.size() == 3);
+    return lane->built_bytes != 0;
+  };
+  CHECK_FALSE(uses_queue(64));
+  CHECK(uses_queue(128));
 }
 
 TEST_CASE("session calls: a pending list may outlive the node") {
