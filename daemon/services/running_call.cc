@@ -117,7 +117,13 @@ void RunningCall::on_reply(const node::CommandReply& reply) {
 }
 
 void RunningCall::on_queued() {
-  if (!call_.body_as<locks::Acquire>()) return;  // it has reused the number of a queued acquire
+  // Another kind of command would get the response of that acquire, after an unlimited wait.
+  if (!call_.body_as<locks::Acquire>()) {
+    drop(command_);
+    answer_ = base::Error{
+        base::ErrorCode::kUnavailable, "a queued acquire has the same operation number", {}};
+    return advance();
+  }
   if (access_.timer().now() >= wait_until_) {
     is_wait_over_ = true;
     return advance();
@@ -166,10 +172,13 @@ void RunningCall::finish() {
 }
 
 void RunningCall::drop_pending() {
-  if (renewal_) access_.drop(renewal_->ref);
-  if (command_) access_.drop(command_->ref);
-  renewal_.reset();
-  command_.reset();
+  drop(renewal_);
+  drop(command_);
+}
+
+void RunningCall::drop(std::optional<Pending>& request) {
+  if (request) access_.drop(request->ref);
+  request.reset();
 }
 
 size_t response_bytes(const locks::Answer& answer) {

@@ -49,6 +49,7 @@ class RunningCall final : public Call {
   void advance();
   void finish();
   void drop_pending();
+  void drop(std::optional<Pending>& request);
 
   ClientConnection& connection_;
   NodeAccess& access_;
