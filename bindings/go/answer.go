@@ -55,6 +55,7 @@ type answer struct {
 	Granted, Holds []hold
 	HoldCount      int
 	Cell           string
+	Leader         int64
 	Nodes          []struct{}
 	Name, Kind     string
 	Value          string

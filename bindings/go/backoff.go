@@ -14,9 +14,9 @@ const (
 	delayLasts = 10 * time.Second
 	// A lease with a short TTL can expire in a normal failover, which must not delay the retries.
 	usualFailover = time.Second
-	// A call's delay ends lastAttemptsFrom before its time limit, and is then at most
-	// lastAttemptsEvery. That leaves time for a second address, in case the first one is hung.
-	lastAttemptsFrom  = time.Second
+	// A call's delay ends before its time limit, by this much for each address of a majority,
+	// because the others may be hung. It is then at most lastAttemptsEvery.
+	lastAttemptTakes  = time.Second
 	lastAttemptsEvery = 600 * time.Millisecond
 )
 
@@ -85,15 +85,18 @@ func (r *race) backOff(t *attempt, isOverdue bool) {
 		least = longer(least, r.ttl/2-usualFailover)
 	}
 	b := &r.backoff
+	// The inherited delay may be that of an outage that has ended, so one retry doesn't wait for it.
+	isFirstRetry := b.delay == 0 && r.frees == nil
 	b.delay, b.ended = r.cell.delay.raise(shorter(longer(2*b.delay, least), longestDelay))
-	if b.delay <= timeout {
+	if b.delay <= timeout || isFirstRetry {
 		return
 	}
 	r.cell.delay.delayedAt.Store(int64(now()))
 	b.until = t.sent + jitter(b.delay)
 	if limit, isLimited := r.caller.Deadline(); isLimited {
-		lastAt := now() + timeUntil(limit) - lastAttemptsFrom
-		b.until = shorter(b.until, longer(lastAt, t.sent+lastAttemptsEvery))
+		endsAt, majority := now()+timeUntil(limit), time.Duration(len(r.cell.targets(nil))/2+1)
+		soon := t.sent + shorter(lastAttemptsEvery, (endsAt-t.sent)/2)
+		b.until = shorter(b.until, longer(endsAt-majority*lastAttemptTakes, soon))
 	}
 }
 

@@ -22,7 +22,7 @@ type terms struct{ ttl, minHold time.Duration }
 type schedule struct {
 	sent              time.Duration // send time of the attempt that last extended the lease
 	renewAt, deadline time.Duration
-	pollOverdueAt     time.Duration // of the next poll, or 0 unless a poll last extended the lease
+	pollOverdueAt     time.Duration // 0 unless a poll last extended the lease, and it has no lock
 	holdUntil         time.Duration // when the grant's maximum hold time ends, or 0 without one
 }
 
@@ -277,7 +277,7 @@ func (l *lease) extend(got *answer) {
 		return
 	}
 	l.sent, l.deadline, l.renewAt, l.failure = got.sent, got.deadline(), got.sent+l.ttl/3, nil
-	if l.pollOverdueAt = 0; got.Error != nil { // "queued"
+	if l.pollOverdueAt = 0; got.Error != nil && len(got.Holds) == 0 { // "queued"
 		l.pollOverdueAt = now() + shorter(l.ttl/3, longestWait) + attemptTimeout(l.ttl)
 	}
 	// G11: renew before the leader checkpoints this long lease (L5). A later renewal would have to

@@ -38,14 +38,15 @@ func (c *cell) startNearby(targets []target) {
 	}
 }
 
-// findNear lets the requests to distant addresses continue, so that their connections stay open.
+// findNear ignores nodes that know no leader. It lets the requests to distant addresses continue,
+// so that their connections stay open.
 func (c *cell) findNear(targets []target) map[target]bool {
 	began, responded := now(), make(chan target, len(targets))
 	for _, t := range targets {
 		go func(t target) {
 			ctx, cancel := withTimeout(c.ctx, surveyWithin)
 			defer cancel()
-			if got, err := c.pool.try(ctx, t, statusRequest); err == nil && got.Cell != "" {
+			if got, err := c.pool.try(ctx, t, statusRequest); err == nil && got.Leader != 0 {
 				responded <- t
 			}
 		}(t)

@@ -148,8 +148,11 @@ class Replay:
         assert error in ("reset", "refused", "tls", "descriptors"), f"unknown cause {error}"
         self._tell("fail", id=self._take_pending(name).id, error=error)
 
-    def on_respond(self, name, result, leader=None, cell="own", session=None, members=0):
+    def on_respond(self, name, result, leader=None, cell="own", session=None, members=0,
+                   leads=1, holds=0):
         attempt, cell_id = self._take_pending(name), {"own": OWN_CELL, "other": OTHER_CELL}[cell]
+        if int(holds):
+            self._holds[attempt.sessions[0]] = [{"lock": "other", "token": "1"}] * int(holds)
         if result != "ok":
             status, body = STATUSES[result], {"error": {"code": result, "message": "the trace"}}
             if result == "queued":
@@ -162,7 +165,7 @@ class Replay:
         elif attempt.route == "leader":
             status, body = 200, {"name": ELECTION, "holders": [], "waiters": []}
         elif attempt.route in ("check", "read"):
-            status, body = 200, {"cell": cell_id, "nodes": [{}] * int(members)}
+            status, body = 200, {"cell": cell_id, "leader": int(leads), "nodes": [{}] * int(members)}
         else:
             status, body = 200, self._success(attempt)
         self._tell("respond", id=attempt.id, status=status, cell=cell_id,

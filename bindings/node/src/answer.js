@@ -22,6 +22,7 @@ const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
  * @property {Hold[]} [granted]
  * @property {string} [session]
  * @property {string} [cell]
+ * @property {number} [leader] in a status, the leader's ID, or 0
  * @property {unknown[]} [nodes]
  * @property {string} [name]
  * @property {string} [kind]

@@ -10,9 +10,9 @@ const LONGEST_DELAY_MS = 8000;
 const DELAY_LASTS_MS = 10000;
 // A lease with a short TTL can expire in a normal failover, which must not delay the retries.
 const USUAL_FAILOVER_MS = 1000;
-// A call's delay ends LAST_ATTEMPTS_FROM_MS before its time limit, and is then at most
-// LAST_ATTEMPTS_EVERY_MS. That leaves time for a second address, in case the first one is hung.
-const LAST_ATTEMPTS_FROM_MS = 1000;
+// A call's delay ends before its time limit, by this much for each address of a majority, because
+// the others may be hung. It is then at most LAST_ATTEMPTS_EVERY_MS.
+const LAST_ATTEMPT_TAKES_MS = 1000;
 const LAST_ATTEMPTS_EVERY_MS = 600;
 
 /**
@@ -82,21 +82,25 @@ class Backoff {
    * it exceeds the attempt timeout, so the first retries, which a failover needs, don't wait.
    * @param {import("./connections.js").Attempt} attempt
    * @param {boolean} isOverdue
+   * @param {number} addresses how many the client has
    */
-  double({ sent, isHinted }, isOverdue) {
+  double({ sent, isHinted }, isOverdue, addresses) {
     const { ttlMs, frees } = this._request;
     if (isHinted || (frees && now() < frees.deadline)) return;
     const timeoutMs = attemptTimeoutMs(ttlMs);
     let leastMs = isOverdue ? timeoutMs / 8 : FIRST_PAUSE_MS;
     // An expired lease's renewals have been failing for over half its TTL.
     if (frees) leastMs = Math.max(leastMs, ttlMs / 2 - USUAL_FAILOVER_MS);
+    // The inherited delay may be that of an outage that has ended, so one retry doesn't wait for it.
+    const isFirstRetry = this._delayMs === 0 && !frees;
     this._delayMs =
       this._shared.raise(Math.min(Math.max(2 * this._delayMs, leastMs), LONGEST_DELAY_MS));
     this._shared.backoffs.add(this);
-    if (this._delayMs <= timeoutMs) return;
+    if (this._delayMs <= timeoutMs || isFirstRetry) return;
     this._shared.delayedAt = now();
-    this.until = Math.min(sent + jitter(this._delayMs),
-      Math.max(this._limit - LAST_ATTEMPTS_FROM_MS, sent + LAST_ATTEMPTS_EVERY_MS));
+    const lastFrom = this._limit - (Math.floor(addresses / 2) + 1) * LAST_ATTEMPT_TAKES_MS;
+    const soon = sent + Math.min(LAST_ATTEMPTS_EVERY_MS, (this._limit - sent) / 2);
+    this.until = Math.min(sent + jitter(this._delayMs), Math.max(lastFrom, soon));
   }
 
   /** Starts over. The jitter keeps all requests from retrying at once. */

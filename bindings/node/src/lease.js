@@ -116,7 +116,7 @@ class Lease {
     this.sent = -Infinity;
     this.deadline = -Infinity;
     this.renewAt = -Infinity;
-    /** When the next poll is overdue, if a poll last extended the lease. */
+    /** When the next poll is overdue, if a poll last extended the lease, and it has no lock. */
     this.pollOverdueAt = -Infinity;
     /** When the grant's maximum hold time ends. */
     this.endsAt = Infinity;
@@ -196,13 +196,13 @@ class Lease {
   }
 
   /** @param {Answer} answer */
-  _extend({ sent, validForMs, error: queued }) {
+  _extend({ sent, validForMs, holds, error: queued }) {
     if (sent + validForMs <= this.deadline) return;
     const { ttlMs } = this.terms;
     [this.sent, this.misses, this.renewal, this.failure] = [sent, 0, undefined, undefined];
     this.deadline = sent + validForMs;
-    this.pollOverdueAt =
-      queued ? now() + Math.min(ttlMs / 3, LONGEST_WAIT_MS) + this.attemptTimeout : -Infinity;
+    this.pollOverdueAt = queued && holds.length === 0
+      ? now() + Math.min(ttlMs / 3, LONGEST_WAIT_MS) + this.attemptTimeout : -Infinity;
     // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have to
     // cancel the checkpoint, which takes a disk write.
     this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));

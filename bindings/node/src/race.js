@@ -153,7 +153,7 @@ class Race {
   _backOff(attempt, isOverdue) {
     this._backoff = this._backoff || new Backoff(this._router.delay, this._request, this._limit,
       (until) => this._isDelayed && this._timer && this._beginAfter(until - now()));
-    this._backoff.double(attempt, isOverdue);
+    this._backoff.double(attempt, isOverdue, this._router.targets().length);
   }
 
   /** Returns true if it has postponed the next attempt until the end of the backoff's delay. */

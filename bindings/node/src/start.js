@@ -23,7 +23,8 @@ function shuffled([...targets]) {
 }
 
 /**
- * Lets the requests to distant addresses continue, so that their connections stay open.
+ * Ignores nodes that know no leader. Lets the requests to distant addresses continue, so that their
+ * connections stay open.
  * @param {Router} router
  * @param {Target[]} targets
  * @returns {Promise<Target[]>}
@@ -45,7 +46,7 @@ function findNear(router, targets) {
       timer.unref();
       const status = await response.then(statusIn, () => undefined);
       clearTimeout(timer);
-      if (!status || !status.cell || timers.length === 0) return;
+      if (!status || !status.leader || timers.length === 0) return;
       if (near.add(target).size === targets.length) return stop();
       if (near.size > 1) return;
       timers.push(setTimeout(stop, Math.max(NEAR_WITHIN_MS, (now() - began) / 2)));

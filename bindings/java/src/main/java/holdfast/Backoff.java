@@ -8,9 +8,9 @@ final class Backoff {
   private static final long LONGEST_DELAY_MS = 8000;
   // A lease with a short TTL can expire in a normal failover, which must not delay the retries.
   private static final long USUAL_FAILOVER_MS = 1000;
-  // A call's delay ends LAST_ATTEMPTS_FROM_MS before its time limit, and is then at most
-  // LAST_ATTEMPTS_EVERY_MS. That leaves time for a second address, in case the first one is hung.
-  private static final long LAST_ATTEMPTS_FROM_MS = 1000;
+  // A call's delay ends before its time limit, by this much for each address of a majority, because
+  // the others may be hung. It is then at most LAST_ATTEMPTS_EVERY_MS.
+  private static final long LAST_ATTEMPT_TAKES_MS = 1000;
   private static final long LAST_ATTEMPTS_EVERY_MS = 600;
 
   /** No attempt starts before this time. */
@@ -33,7 +33,7 @@ final class Backoff {
    * Doubles the delay after an attempt that is overdue or has failed. The delay takes effect once
    * it exceeds the attempt timeout, so the first retries, which a failover needs, don't wait.
    */
-  void doubleAfter(Attempt attempt, boolean isOverdue) {
+  void doubleAfter(Attempt attempt, boolean isOverdue, int addresses) {
     boolean frees = request.freesUntilMs != null;
     if (attempt.isHinted || frees && Clock.nowMs() < request.freesUntilMs.getAsLong()) {
       return;
@@ -43,12 +43,16 @@ final class Backoff {
     if (frees) { // the expired lease's renewals have been failing for over half its TTL
       leastMs = Math.max(leastMs, request.ttlMs / 2.0 - USUAL_FAILOVER_MS);
     }
+    // The inherited delay may be that of an outage that has ended, so one retry doesn't wait for it.
+    boolean isFirstRetry = delayMs == 0 && !frees;
     delayMs = shared.raise(Math.min(Math.max(2 * delayMs, leastMs), LONGEST_DELAY_MS));
     shared.backoffs.add(this);
-    if (delayMs > timeoutMs) {
+    if (delayMs > timeoutMs && !isFirstRetry) {
       shared.delayedAtMs = Clock.nowMs();
-      untilMs = Math.min(attempt.sentMs + Pace.jitter((long) delayMs),
-          Math.max(limitMs - LAST_ATTEMPTS_FROM_MS, attempt.sentMs + LAST_ATTEMPTS_EVERY_MS));
+      long sentMs = attempt.sentMs;
+      long lastFromMs = limitMs - (addresses / 2 + 1) * LAST_ATTEMPT_TAKES_MS;
+      long soonMs = sentMs + Math.min(LAST_ATTEMPTS_EVERY_MS, limitMs / 2 - sentMs / 2);
+      untilMs = Math.min(sentMs + Pace.jitter((long) delayMs), Math.max(lastFromMs, soonMs));
     }
   }
 

@@ -49,7 +49,7 @@ final class Lease {
 
   long renewAtMs;
 
-  /** When the next poll is overdue, if a poll last extended the lease. */
+  /** When the next poll is overdue, if a poll last extended the lease, and it has no lock. */
   long pollOverdueAtMs;
 
   /** The grant's first lock, or null without a grant. */
@@ -250,7 +250,9 @@ final class Lease {
       misses = 0;
       renewal = null;
       failure = null;
-      pollOverdueAtMs = !HoldfastException.hasCode(answer.error(), "queued") ? Long.MIN_VALUE
+      boolean onlyWaits =
+          HoldfastException.hasCode(answer.error(), "queued") && answer.list("holds").isEmpty();
+      pollOverdueAtMs = !onlyWaits ? Long.MIN_VALUE
           : Clock.nowMs() + Math.min(ttlMs / 3, Session.LONGEST_WAIT_MS) + attemptTimeoutMs;
       // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have
       // to cancel the checkpoint, which takes a disk write.

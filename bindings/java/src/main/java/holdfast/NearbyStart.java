@@ -38,14 +38,17 @@ final class NearbyStart {
     });
   }
 
-  /** Lets the requests to distant addresses continue, so that their connections stay open. */
+  /**
+   * Ignores nodes that know no leader. Lets the requests to distant addresses continue, so that
+   * their connections stay open.
+   */
   private static CompletableFuture<List<Target>> findNear(Cell cell, List<Target> targets) {
     long beganMs = Clock.nowMs();
     Set<Target> near = new HashSet<>();
     Scope waiting = new Scope(cell.scope).endAfter(START_WITHIN_MS, CancellationException::new);
     for (Target target : targets) {
       Survey.askForStatus(cell.router, target).answer.thenAccept(status -> {
-        if (status.text("cell").isEmpty()) {
+        if (status.number("leader") == 0) {
           return;
         }
         near.add(target);

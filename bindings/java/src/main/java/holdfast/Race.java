@@ -80,7 +80,7 @@ final class Race {
     if (latest != null && latest.isUnderWay() && latest != overdue) {
       router.outage.noteSilence(latest.target);
       overdue = latest;
-      backoff.doubleAfter(latest, true);
+      backoff.doubleAfter(latest, true, router.targets().size());
     }
     reportOverdue();
     if (waitsForBackoff()) {
@@ -248,7 +248,7 @@ final class Race {
     failures.put(attempt.target, error);
     if (attempt == latest && attempt != overdue) {
       if (countsForBackoff(error)) {
-        backoff.doubleAfter(attempt, false);
+        backoff.doubleAfter(attempt, false, router.targets().size());
       }
       beginAfter(attempt.isHinted ? 0 : Pace.pauseMs(pauses++, attemptTimeoutMs));
     }
