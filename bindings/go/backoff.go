@@ -85,7 +85,7 @@ func (r *race) backOff(t *attempt, isOverdue bool) {
 		least = longer(least, r.ttl/2-usualFailover)
 	}
 	b := &r.backoff
-	// The inherited delay may be that of an outage that has ended, so one retry doesn't wait for it.
+	// An inherited delay may be from an outage that has ended, so one retry doesn't wait for it.
 	isFirstRetry := b.delay == 0 && r.frees == nil
 	b.delay, b.ended = r.cell.delay.raise(shorter(longer(2*b.delay, least), longestDelay))
 	if b.delay <= timeout || isFirstRetry {

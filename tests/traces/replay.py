@@ -165,7 +165,8 @@ class Replay:
         elif attempt.route == "leader":
             status, body = 200, {"name": ELECTION, "holders": [], "waiters": []}
         elif attempt.route in ("check", "read"):
-            status, body = 200, {"cell": cell_id, "leader": int(leads), "nodes": [{}] * int(members)}
+            status = 200
+            body = {"cell": cell_id, "leader": int(leads), "nodes": [{}] * int(members)}
         else:
             status, body = 200, self._success(attempt)
         self._tell("respond", id=attempt.id, status=status, cell=cell_id,

@@ -91,7 +91,7 @@ class Backoff {
     let leastMs = isOverdue ? timeoutMs / 8 : FIRST_PAUSE_MS;
     // An expired lease's renewals have been failing for over half its TTL.
     if (frees) leastMs = Math.max(leastMs, ttlMs / 2 - USUAL_FAILOVER_MS);
-    // The inherited delay may be that of an outage that has ended, so one retry doesn't wait for it.
+    // An inherited delay may be from an outage that has ended, so one retry doesn't wait for it.
     const isFirstRetry = this._delayMs === 0 && !frees;
     this._delayMs =
       this._shared.raise(Math.min(Math.max(2 * this._delayMs, leastMs), LONGEST_DELAY_MS));

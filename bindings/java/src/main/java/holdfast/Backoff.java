@@ -43,7 +43,7 @@ final class Backoff {
     if (frees) { // the expired lease's renewals have been failing for over half its TTL
       leastMs = Math.max(leastMs, request.ttlMs / 2.0 - USUAL_FAILOVER_MS);
     }
-    // The inherited delay may be that of an outage that has ended, so one retry doesn't wait for it.
+    // An inherited delay may be from an outage that has ended, so one retry doesn't wait for it.
     boolean isFirstRetry = delayMs == 0 && !frees;
     delayMs = shared.raise(Math.min(Math.max(2 * delayMs, leastMs), LONGEST_DELAY_MS));
     shared.backoffs.add(this);
