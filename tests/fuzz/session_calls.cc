@@ -47,7 +47,7 @@ class Caller {
       case 0: return pass_ms(static_cast<int64_t>(in.below(20)));
       case 1:
         if (!pending_.empty())
-          pending_.erase(std::next(pending_.begin(), in.below(pending_.size())));
+          pending_.erase(std::next(pending_.begin(), static_cast<long>(in.below(pending_.size()))));
         return;
       case 2: return in.below(4) == 0 ? node_.depose() : turn();
       case 3: return turn();

@@ -332,6 +332,7 @@ TEST_CASE_FIXTURE(SessionCell, "session calls: the pending calls of a connection
   const size_t list_bytes = pending_bytes(full.calls[0]) * rpc::kMaxSessionCalls;
   std::vector<SessionCalls> lists(rpc::kMaxUnansweredCallBytes / list_bytes, full);
   std::vector<kj::Promise<void>> waiting;
+  waiting.reserve(lists.size());
   for (SessionCalls& list : lists) waiting.push_back(alice.start(list));
   CHECK(failure_of(alice, {full.calls}).find("are pending") != std::string::npos);
   CHECK(failure_of(bob, {full.calls}).empty());
