@@ -10,7 +10,7 @@ from http_api import JSON, Api
 from late_proxy import LateProxy
 
 TTL_S = 15
-DELAY_S = 1.7  # a renewal needs two responses from the leader
+DELAY_S = 1.7  # /v1/renew needs two responses from the leader
 
 
 @pytest.fixture(name="route")
@@ -43,7 +43,7 @@ def test_holders_keep_their_locks(commands, route, stack):
 def test_only_a_client_that_asks_waits_longer(route):
     follower, to_leader = route
     session = Api(follower).open()
-    to_leader.delay_s = DELAY_S
+    to_leader.delay_s = 2 * DELAY_S  # the renewal of a single session needs only one
     requests = [(f"/v1/sessions/{session.id}/renew", {}), ("/v1/renew", {"sessions": [session.id]})]
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         calls = [pool.submit(Api(follower).once, "POST", *request, headers=JSON | more)
