@@ -94,6 +94,7 @@ kj::Promise<Outcome> SessionRequests::attempt(base::NodeId leader) {
   // The last quarter of the time is for the results to arrive, and for a retry of the slow calls.
   list_.partial_after_ms = std::max<int64_t>((timeout_at_ - now) / kj::MILLISECONDS * 3 / 4, 1);
   if (leader != exchange_.service().view().self) {
+    // Each open call counts toward the connection's limit, and ask_once() counts the first itself.
     return exchange_.ask_once(leader, bytes - kBytesPerCall, forward_);
   }
   return run_session_calls(exchange_.client(), exchange_.lane(), list_).then([this] {

@@ -9,6 +9,7 @@
 #include "rpc/wire/convert.h"
 #include "tests/fuzz/commands.h"
 #include "tests/fuzz/rpc_cell.h"
+#include "tests/unit/daemon/no_connection.h"
 
 namespace holdfast::fuzz {
 namespace {
@@ -17,24 +18,10 @@ constexpr size_t kSessions = 4;
 constexpr int64_t kStepMs = 5;
 constexpr int64_t kLongestWaitMs = 63;
 
-class OpenConnection final : public rpc::ConnectionHandle {
- public:
-  const std::string& peer() const override { return peer_; }
-  bool open() const override { return true; }
-  size_t queued_bytes() const override { return 0; }
-  size_t partial_bytes() const override { return 0; }
-  bool for_peers_only() const override { return false; }
-  void admit_peer(rpc::MessageNetwork::OnTold) override {}
-  void close(const std::string&) override {}
-
- private:
-  const std::string peer_ = "a fuzzer";
-};
-
 class Caller {
  public:
   explicit Caller(kj::WaitScope& scope) : scope_(scope) {
-    cell_ = service_.bootstrap(std::make_shared<OpenConnection>())
+    cell_ = service_.bootstrap(std::make_shared<daemon::NoConnection>(false, rpc::Proof{}))
                 .castAs<wire::Holdfast>()
                 .enterRequest()
                 .send()

@@ -13,6 +13,7 @@
 #include "daemon/start/store.h"
 #include "rpc/net/connection.h"
 #include "rpc/wire/convert.h"
+#include "tests/unit/daemon/no_connection.h"
 
 namespace holdfast::daemon {
 
@@ -28,25 +29,6 @@ class Directory {
 
  private:
   std::string path_;
-};
-
-// No peer ever comes this way.
-class NoConnection final : public rpc::ConnectionHandle {
- public:
-  NoConnection(bool for_peers_only, const rpc::Proof& proof) : for_peers_only_(for_peers_only) {
-    proof_ = proof;
-  }
-  const std::string& peer() const override { return name_; }
-  bool open() const override { return true; }
-  size_t queued_bytes() const override { return 0; }
-  size_t partial_bytes() const override { return 0; }
-  bool for_peers_only() const override { return for_peers_only_; }
-  void admit_peer(rpc::MessageNetwork::OnTold) override {}
-  void close(const std::string&) override {}
-
- private:
-  std::string name_ = "a test";
-  const bool for_peers_only_;
 };
 
 struct Cell {
