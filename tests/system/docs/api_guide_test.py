@@ -18,7 +18,8 @@ def examples_of(page, language):
                       (ROOT / page).read_text(encoding="utf-8"), re.MULTILINE)
 
 
-PYTHON = examples_of("docs/python.md", "python")
+PYTHON_PAGES = ["docs/python.md", "docs/keys.md"]
+PYTHON = [example for page in PYTHON_PAGES for example in examples_of(page, "python")]
 (FIRST_PROGRAM, FIRST_OUTPUT), *LATER = examples_of("docs/cpp.md", "cpp")
 CPP_FRAME, _, FIRST_BODY = FIRST_PROGRAM.removesuffix("}\n").partition(MARK)
 CPP = [(FIRST_BODY, FIRST_OUTPUT), *LATER]
@@ -52,7 +53,7 @@ def fixture_program(env, tmp_path_factory):
 
 def test_no_example_is_overlooked():
     # system/python/docs_test.py runs the Python examples that show no output.
-    assert len(PYTHON) == len(pages.blocks_of("docs/python.md", "text")) > 0
+    assert len(PYTHON) == sum(len(pages.blocks_of(page, "text")) for page in PYTHON_PAGES) > 0
     assert len(CPP) == len(pages.blocks_of("docs/cpp.md", "cpp"))
     assert {output for _, output in CPP} - {output for _, output in PYTHON} == set()
 

@@ -17,7 +17,7 @@ PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
 DOCS = ROOT / "docs"
 WITH_EXAMPLES = ["Barrier", "Counter", "DoubleBarrier", "Fence", "FileFence", "Latch", "Party",
                  "Queue", "SqliteFence", "only_one", "testing", "testing.LocalCell", "tooz"]
-PAGES = ["clients.md", "fences.md", "python.md"]
+PAGES = ["clients.md", "fences.md", "keys.md", "python.md"]
 
 
 @pytest.mark.parametrize("documented", WITH_EXAMPLES)
