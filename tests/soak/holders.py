@@ -9,6 +9,14 @@ is `WORKER ok RESULT` or `WORKER failed MESSAGE`:
     WORKER release
     WORKER observe NAME         responds only if the observation stops
     WORKER heap                 live bytes after a garbage collection; in Python, live blocks
+
+Go, Node and Java also have these:
+
+    WORKER put KEY VALUE        writes through the worker's grant
+    WORKER publish KEY VALUE
+    WORKER register KEY         responds only if the registration stops
+    WORKER follow PREFIX        observes keys, and responds only if that stops
+    WORKER state                the list that `follow` reported last, as `KEY=VALUE...`
 """
 
 import contextlib
@@ -99,6 +107,21 @@ class Library:
 
     def observe(self, name):
         _send(self._process, "observer", "observe", name)
+
+    def put(self, worker, key, value):
+        self._call(worker, "put", key, value)
+
+    def publish(self, worker, key, value):
+        self._call(worker, "publish", key, value)
+
+    def register(self, key):
+        _send(self._process, "observer", "register", key)
+
+    def follow(self, prefix):
+        _send(self._process, "observer", "follow", prefix)
+
+    def state(self):
+        return dict(pair.split("=") for pair in self._call("checker", "state").split())
 
     def observer_error(self):
         responses = self._responses["observer"]

@@ -10,12 +10,14 @@ import time
 from cell import wait_for
 from exclusion import Exclusion
 from holders import PATIENCE_S, RequestFailed
+from keys import Keys
 
 PREFIX = "soak/"
 BRIEF = [f"{PREFIX}brief/{i}" for i in range(2)]
 QUEUED = PREFIX + "queued"
 PAUSE_S = 0.4  # the mean between two holds of a worker
 LOCKCTL_PAUSE_S = 3  # each of its holds costs processes and a TLS handshake
+COUNTS = ["grants", "checks", "writes", "timeouts", "errors", "losses"]
 
 Attempt = collections.namedtuple("Attempt", "name wait_ms hold_s")
 
@@ -29,10 +31,11 @@ class Workload:
         self.clients = clients
         self.losses = []  # the report's events
         self._report, self._seed = report, seed
-        self._exclusion = Exclusion([*BRIEF, QUEUED, *map(kept_by, clients)])
+        contended_names = [*BRIEF, QUEUED, *map(kept_by, clients)]
+        self._exclusion, self._keys = Exclusion(contended_names), Keys(clients, contended_names)
         self._stopping = threading.Event()
         self._counts = {
-            (client, worker): dict.fromkeys(["grants", "checks", "timeouts", "errors", "losses"], 0)
+            (client, worker): dict.fromkeys(COUNTS, 0)
             for client in clients for worker in ("keeper", "waiter", "contender", "roamer")}
         self._pool = concurrent.futures.ThreadPoolExecutor(len(self._counts))
         self._workers = []
@@ -40,6 +43,7 @@ class Workload:
     def __enter__(self):
         for client in self.clients:
             client.observe(QUEUED)
+        self._keys.start()
         self._workers = [self._pool.submit(self._work, *each) for each in self._counts]
         return self
 
@@ -48,6 +52,7 @@ class Workload:
         self._pool.shutdown()
         if not failed:
             self.check()
+            wait_for(lambda: not self._keys.published(), "all published keys are gone", PATIENCE_S)
 
     def _choose(self, client, worker, draw):
         if worker == "keeper":
@@ -68,8 +73,18 @@ class Workload:
             try:
                 self._hold(client, worker, *self._choose(client, worker, draw))
             except RequestFailed as error:
-                self._counts[client, worker]["errors"] += 1
-                self._report.event("error", client=client.name, worker=worker, message=str(error))
+                self._note_error(client, worker, error)
+
+    def _note_error(self, client, worker, error):
+        self._counts[client, worker]["errors"] += 1
+        self._report.event("error", client=client.name, worker=worker, message=str(error))
+
+    def _write(self, client, worker, name, token):
+        try:
+            self._keys.write(client, worker, name, token)
+            self._counts[client, worker]["writes"] += 1
+        except RequestFailed as error:  # the worker must still release its lock
+            self._note_error(client, worker, error)
 
     def _hold(self, client, worker, name, wait_ms, hold_s):
         counts = self._counts[client, worker]
@@ -78,6 +93,8 @@ class Workload:
             counts["timeouts"] += 1
             return
         counts["grants"] += 1
+        if client in self._keys.clients:
+            self._write(client, worker, name, token)
         until = time.monotonic() + hold_s
         while True:
             self._stopping.wait(min(until - time.monotonic(), 1))
@@ -109,7 +126,8 @@ class Workload:
         self.check()
 
     def wait_progress(self):
-        """Waits until every worker of every client has confirmed a hold again."""
+        """Waits until every worker of every client has confirmed a hold again, and the observers of
+        keys have caught up."""
         before = {key: counts["checks"] for key, counts in self._counts.items()}
 
         def stuck():
@@ -117,3 +135,6 @@ class Workload:
             return [(client.name, worker) for (client, worker), checks in before.items()
                     if self._counts[client, worker]["checks"] == checks]
         wait_for(lambda: not stuck(), lambda: f"no progress: {stuck()}", PATIENCE_S, 0.2)
+        written = self._keys.written()
+        wait_for(lambda: not self._keys.lagging(written),
+                 lambda: f"lagging observers: {self._keys.lagging(written)}", PATIENCE_S, 0.2)

@@ -11,12 +11,30 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast"
 )
 
-var grants sync.Map
+var (
+	grants sync.Map
+	state  atomic.Value
+)
+
+func remember(all []holdfast.KeyValue) error {
+	var pairs []string
+	for _, each := range all {
+		pairs = append(pairs, each.Key+"="+each.Value)
+	}
+	state.Store(strings.Join(pairs, " "))
+	return nil
+}
+
+func idle(ctx context.Context, _ *holdfast.Grant) error {
+	<-ctx.Done()
+	return nil
+}
 
 func run(client *holdfast.Client, worker, verb string, args []string) (any, error) {
 	switch verb {
@@ -40,6 +58,18 @@ func run(client *holdfast.Client, worker, verb string, args []string) (any, erro
 		return "", grant.(*holdfast.Grant).Release()
 	case "observe":
 		return "", client.Observe(context.Background(), args[0], func(*holdfast.Leader) {})
+	case "put":
+		grant, _ := grants.Load(worker)
+		return grant.(*holdfast.Grant).Keys().Put(context.Background(), args[0], args[1])
+	case "publish":
+		grant, _ := grants.Load(worker)
+		return "", grant.(*holdfast.Grant).Publish(context.Background(), args[0], args[1])
+	case "register":
+		return "", client.Register(context.Background(), args[0], "up", idle)
+	case "follow":
+		return "", client.Keys().Observe(context.Background(), args[0], remember)
+	case "state":
+		return state.Load(), nil
 	}
 	var memory runtime.MemStats
 	runtime.GC()
@@ -52,6 +82,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	state.Store("")
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
 		go func() {

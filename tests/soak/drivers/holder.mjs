@@ -1,9 +1,11 @@
 // The Node client behind the commands that holders.py describes. It needs --expose-gc.
+import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { connect } from "holdfast";
+import { connect, keys, publish, register } from "holdfast";
 
 const client = connect();
 const grants = new Map();
+let state = [];
 
 const verbs = {
   async lock(worker, name, waitMs) {
@@ -16,6 +18,13 @@ const verbs = {
   async observe(worker, name) {
     for await (const leader of client.observe(name)) void leader;
   },
+  put: (worker, key, value) => keys(grants.get(worker)).put(key, value),
+  publish: (worker, key, value) => publish(grants.get(worker), key, value),
+  register: (worker, key) => register(client, key, "up", (grant, signal) => once(signal, "abort")),
+  async follow(worker, prefix) {
+    for await (const all of keys(client).observe(prefix)) state = all;
+  },
+  state: () => state.map(({ key, value }) => `${key}=${value}`).join(" "),
   heap() {
     global.gc();
     return process.memoryUsage().heapUsed;
