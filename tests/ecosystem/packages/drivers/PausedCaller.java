@@ -4,6 +4,7 @@ import holdfast.Client;
 import holdfast.Grant;
 import holdfast.Holdfast;
 import holdfast.LockOptions;
+import holdfast.Txn;
 import java.time.Duration;
 import java.util.List;
 import java.util.logging.Level;
@@ -35,6 +36,7 @@ final class PausedCaller {
       grant.releaseAsync().get(); // now this thread submits the callback
     }
     client.lead("election", "value", OPTIONS, Grant::held);
+    useKeys();
 
     var lock = client.getLock("lock", OPTIONS);
     lock.lock();
@@ -53,6 +55,24 @@ final class PausedCaller {
     session.release("session", token);
     session.close();
     toClose.close();
+  }
+
+  private void useKeys() throws Exception {
+    var keys = client.keys();
+    long revision = keys.put("keys/a", "value");
+    keys.commit(new Txn().ifRevision("keys/a", revision).put("keys/a", new byte[1]));
+    keys.get("keys/a");
+    keys.list("keys/");
+    try (var observer = keys.observe("keys/")) {
+      observer.next();
+      keys.delete("keys/a");
+      observer.next();
+    }
+    try (Grant grant = client.lock("keys", OPTIONS)) {
+      grant.publish("keys/b", "value");
+      grant.keys().put("keys/b", new byte[1]);
+    }
+    client.register("keys/c", "value", OPTIONS, Grant::held);
   }
 
   /** Needs the loop, HTTP, the callbacks' threads, and the renewer's review of every lease. */

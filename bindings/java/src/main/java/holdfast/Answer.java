@@ -67,9 +67,10 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     return new Answer(fields, sentMs, origin, true);
   }
 
-  /** Parses a response, and throws unless it is a final result from the client's own cell. */
-  static Answer read(Request request, Transport.Response response, long sentMs) throws Unusable {
-    var answer = new Answer(Json.readObject(response.body()), sentMs, response.cell());
+  /** Throws unless a response with these fields is a final result from the client's own cell. */
+  static Answer read(Request request, Transport.Response response, Map<?, ?> fields, long sentMs)
+      throws Unusable {
+    var answer = new Answer(fields, sentMs, response.cell());
     return answer.accept(request, response.status(), response::body);
   }
 
@@ -136,6 +137,15 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
 
   long number(String name) {
     return fields.get(name) instanceof Double number ? number.longValue() : 0;
+  }
+
+  /** A revision is a string, because a JSON number isn't exact above 2^53. */
+  long revision(String name) {
+    return Long.parseLong(text(name));
+  }
+
+  boolean flag(String name) {
+    return Boolean.TRUE.equals(fields.get(name));
   }
 
   List<?> list(String name) {

@@ -23,6 +23,9 @@ final class Attempt {
   /** True if the attempt goes to the leader hint instead of the preferred address. */
   boolean isHinted;
 
+  /** When a part of a response about keys last arrived. An HTTP thread sets it. */
+  volatile long receivedAtMs = Long.MIN_VALUE;
+
   /** The batch request that carries this attempt, or null. */
   Attempt carrier;
 

@@ -5,7 +5,7 @@ package holdfast;
  * and the handshakes of many clients would keep the cell from recovering.
  */
 final class Backoff {
-  private static final long LONGEST_DELAY_MS = 8000;
+  static final long LONGEST_DELAY_MS = 8000;
   // A lease with a short TTL can expire in a normal failover, which must not delay the retries.
   private static final long USUAL_FAILOVER_MS = 1000;
   // A call's delay ends before its time limit, by this much for each address of a majority, because

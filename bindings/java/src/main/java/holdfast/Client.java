@@ -248,6 +248,37 @@ public final class Client implements AutoCloseable {
   }
 
   /**
+   * Returns the cell's keys. Work that runs under a lock should use {@link Grant#keys} instead,
+   * whose writes the cell rejects after a loss.
+   */
+  public Keys keys() {
+    return new Keys(cell, scope, new ClientWriter(cell, pool, scope));
+  }
+
+  /**
+   * Like {@link #register(String, String, LockOptions, LeaderWork)}, with the default options.
+   */
+  public void register(String key, String value, LeaderWork work)
+      throws HoldfastException, InterruptedException, ExecutionException {
+    register(key, value, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Announces this process under the key for as long as the work runs, and again after a loss. It
+   * is {@link #lead(String, String, LockOptions, LeaderWork) lead} for the election of the same
+   * name, with {@link Grant#publish(String, String)} before each run of the work. A second process
+   * with the same key therefore waits for the first.
+   *
+   * @throws InterruptedException after a shutdown
+   * @throws ExecutionException if the work failed, as in {@code lead}
+   * @throws HoldfastException if the campaign or the key is rejected, or the client is closed
+   */
+  public void register(String key, String value, LockOptions options, LeaderWork work)
+      throws HoldfastException, InterruptedException, ExecutionException {
+    new Registration(key, value, work).run(this, scope, cell.log, options);
+  }
+
+  /**
    * Cancels all waits and observers, and releases all locks. It waits up to 10 s for the cell. Any
    * sessions that are still open then expire.
    */
@@ -323,7 +354,7 @@ public final class Client implements AutoCloseable {
             pool.recycle(session);
             return null;
           }
-          return new Grant(pool, session, holds, options.maxHoldMs());
+          return new Grant(pool, session, holds, options.maxHoldMs(), scope);
         })
         .exceptionallyCompose(error -> {
           if (hasCode(error, "wouldBlock", "lockDelay")) {

@@ -49,14 +49,23 @@ final class Connections {
     if (isClosed) {
       attempt.hangUp();
     }
+    var listener = new ResponseListener(status -> isCutOff(attempt, status),
+        request.isAboutKeys ? () -> attempt.receivedAtMs = Clock.nowMs() : null);
     var response = target.endpoint().message(target.address(), request, scope)
         .thenCompose(message -> {
           authorities.put(target, message.uri().getAuthority());
           return transportFor(target.endpoint())
-              .send(message, request.isLongWait(), status -> isCutOff(attempt, status), scope);
+              .send(message, request.isLongWait(), listener, scope);
         });
     scope.onEnd(() -> response.completeExceptionally(scope.reason()));
-    response.whenCompleteAsync((got, error) -> finish(attempt, got, Loop.unwrap(error)), loop);
+    if (request.isAboutKeys) { // parsing a large page on the loop would delay renewals
+      response.thenApplyAsync(got -> Json.readObject(got.body()), workers).whenCompleteAsync(
+          (fields, error) -> finish(attempt, error == null ? response.join() : null, fields, error),
+          loop);
+    } else {
+      response.whenCompleteAsync((got, error) ->
+          finish(attempt, got, got == null ? null : Json.readObject(got.body()), error), loop);
+    }
     return attempt;
   }
 
@@ -116,9 +125,11 @@ final class Connections {
         && hasServedSince(attempt.sentMs);
   }
 
-  private void finish(Attempt attempt, Transport.Response response, Throwable error) {
+  private void finish(Attempt attempt, Transport.Response response, Map<?, ?> fields,
+      Throwable failure) {
     underWay.remove(attempt);
-    if (error != null) {
+    if (failure != null) {
+      Throwable error = Loop.unwrap(failure);
       // If the client cancelled the attempt, report that instead of the JDK's resulting error.
       attempt.fail(attempt.scope.reason() == Attempt.HUNG_UP ? Attempt.HUNG_UP
           : new IOException(attempt.target + ": " + HoldfastException.describe(error), error));
@@ -130,7 +141,7 @@ final class Connections {
     }
     hint.onResponse(attempt.target, response);
     try {
-      attempt.succeed(Answer.read(attempt.request, response, attempt.sentMs));
+      attempt.succeed(Answer.read(attempt.request, response, fields, attempt.sentMs));
     } catch (Answer.Unusable unusable) {
       attempt.fail(unusable);
     }

@@ -12,6 +12,8 @@ public final class Grant implements AutoCloseable {
   private final Session session;
   private final Lease lease;
   private final List<Hold> holds;
+  private final GrantWriter writer;
+  private final Keys keys;
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
   private final Runnable unlink;
   private volatile CompletableFuture<Void> released;
@@ -20,11 +22,13 @@ public final class Grant implements AutoCloseable {
   /** Runs on the loop when the lock is lost, so it must not block. */
   volatile Runnable afterLoss = () -> { };
 
-  Grant(Pool pool, Session session, List<Hold> holds, long maxHoldMs) {
+  Grant(Pool pool, Session session, List<Hold> holds, long maxHoldMs, Scope clientScope) {
     this.pool = pool;
     this.session = session;
     this.holds = holds;
     lease = session.lease;
+    writer = new GrantWriter(this, session, holds);
+    keys = new Keys(lease.cell, clientScope, writer);
     lease.lock = holds.get(0).lock();
     unlink = lease.scope.onEnd(this::onLoss);
     if (maxHoldMs > 0) {
@@ -64,6 +68,28 @@ public final class Grant implements AutoCloseable {
   /** Returns a future that completes when the lock is lost, but never after a release. */
   public CompletableFuture<LockLostException> lost() {
     return lost.copy();
+  }
+
+  /**
+   * Returns the cell's keys, with writes that the cell applies only while this grant holds all its
+   * locks. They run one at a time, retry until the grant ends, and throw {@link LockLostException}
+   * after a loss or a release. Reads are not guarded.
+   */
+  public Keys keys() {
+    return keys;
+  }
+
+  /**
+   * Sets a key that the cell deletes when this grant is released or its lease expires. It is
+   * guarded like the writes of {@link #keys}, and those keep the key attached to the grant.
+   */
+  public void publish(String key, String value) throws HoldfastException, InterruptedException {
+    writer.publish(key, new Txn().put(key, value));
+  }
+
+  /** Like {@link #publish(String, String)}, for a binary value. */
+  public void publish(String key, byte[] value) throws HoldfastException, InterruptedException {
+    writer.publish(key, new Txn().put(key, value));
   }
 
   /**
@@ -162,6 +188,7 @@ public final class Grant implements AutoCloseable {
 
   private CompletableFuture<Void> giveBack() {
     unlink.run();
+    writer.stop();
     lease.lock = null;
     Cell cell = lease.cell;
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(this::send)
@@ -182,11 +209,12 @@ public final class Grant implements AutoCloseable {
   }
 
   private CompletableFuture<Void> send(Scope scope) {
-    if (lease.terms.minHoldMs() == 0) {
+    if (lease.terms.minHoldMs() == 0 && !writer.hasPublished()) {
       return session.release(holds, scope).thenRun(() -> pool.keepIdle(session));
     }
-    // A release request would free the lock before its minimum hold time, so close the lease
-    // instead. Closing doesn't report a lost lock, so renew first to detect that.
+    // A release request would free the lock before its minimum hold time, and leave the published
+    // keys, so close the lease instead. Closing doesn't report a lost lock, so renew first to
+    // detect that.
     return lease.post("/renew", Map.of(), scope)
         .thenCompose(renewed -> scope.bound(pool.discard(session)).thenApply(deleted -> null));
   }

@@ -39,15 +39,19 @@ final class LeaderLoop {
       warn(HAS_ENDED + ": the work failed", failed.getCause());
       throw failed;
     } catch (HoldfastException error) {
-      if (!hasCode(error, "closed")) {
-        warn(HAS_ENDED + ": " + error.getMessage());
-      }
+      reportEnd(error);
       throw error;
     } catch (RuntimeException | Error error) {
       warn(HAS_ENDED, error);
       throw error;
     }
     warn(HAS_ENDED + ": the work returned");
+  }
+
+  void reportEnd(HoldfastException error) {
+    if (!hasCode(error, "closed")) {
+      warn(HAS_ENDED + ": " + error.getMessage());
+    }
   }
 
   private void serveTerms(String value, LockOptions options)

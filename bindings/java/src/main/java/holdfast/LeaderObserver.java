@@ -3,9 +3,6 @@ package holdfast;
 import static holdfast.HoldfastException.hasCode;
 
 import java.util.Optional;
-import java.util.concurrent.CancellationException;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Future;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
@@ -16,13 +13,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * may use it. Concurrent calls of {@code next} take turns, and each state goes to one of them.
  */
 public final class LeaderObserver implements AutoCloseable {
-  private static final long LONG_POLL_MS = 5000; // bounds the time to detect a hung node
-  private static final long POLL_EVERY_MS = 1000; // between short polls, and after compaction
-
-  private final Cell cell;
-  private final Scope clientScope;
   private final String name;
-  private final Scope scope = new Scope();
+  private final ObserverReads reads;
   private final ReentrantLock reading = new ReentrantLock(); // guards the fields below
   private String cursor; // null if a new one is needed
   private boolean mayHaveChanged;
@@ -31,9 +23,8 @@ public final class LeaderObserver implements AutoCloseable {
   private long newestTerm;
 
   LeaderObserver(Cell cell, Scope clientScope, String name) {
-    this.cell = cell;
-    this.clientScope = clientScope;
     this.name = name;
+    reads = new ObserverReads(cell, clientScope, name, cell::askOwn);
   }
 
   /**
@@ -49,7 +40,7 @@ public final class LeaderObserver implements AutoCloseable {
   public Optional<Leader> next() throws HoldfastException, InterruptedException {
     reading.lockInterruptibly();
     try {
-      Loop.MAIN.execute(() -> cell.router.waiters.add(this));
+      reads.startWaiting();
       while (true) {
         try {
           if (advance()) {
@@ -60,7 +51,7 @@ public final class LeaderObserver implements AutoCloseable {
         }
       }
     } finally {
-      Loop.MAIN.execute(() -> cell.router.waiters.remove(this));
+      reads.stopWaiting();
       reading.unlock();
     }
   }
@@ -68,8 +59,7 @@ public final class LeaderObserver implements AutoCloseable {
   /** Closes the observer's connection. A call of next() that is waiting then throws. */
   @Override
   public void close() {
-    Loop.MAIN.execute(
-        () -> scope.end(new HoldfastException("closed", "the observer is closed", null)));
+    reads.close();
   }
 
   /** Sends one request, and returns true if it found a new state to report. */
@@ -81,14 +71,15 @@ public final class LeaderObserver implements AutoCloseable {
     } else if (mayHaveChanged) {
       return readState();
     } else {
-      Answer events = pollEvents();
+      Answer events = reads.poll(Reads.events(name, cursor, ObserverReads.LONG_POLL_MS),
+          Reads.events(name, cursor, 0));
       // A new cell's cursor is 0, and a poll from 0 omits compacted events without an error. After
       // such a poll, read the lock even if no event arrived.
       mayHaveChanged = !events.list("items").isEmpty() || cursor.equals("0");
-      boolean isBehind = mayHaveChanged && Boolean.TRUE.equals(events.fields().get("more"));
+      boolean isBehind = mayHaveChanged && events.flag("more");
       cursor = isBehind ? null : events.text("upto");
       if (events.list("items").isEmpty()) { // don't spin if a proxy responds without waiting
-        sleep(events.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
+        reads.sleep(events.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
       }
     }
     return false;
@@ -112,26 +103,10 @@ public final class LeaderObserver implements AutoCloseable {
     return isNews;
   }
 
-  /** Polls for events. While descriptors are short, only the oldest waiters may long-poll. */
-  private Answer pollEvents() throws HoldfastException, InterruptedException {
-    Request waiting = Reads.events(name, cursor, LONG_POLL_MS);
-    Request brief = Reads.events(name, cursor, 0);
-    return Reads.await(call -> cell.router.mayWaitLong(this) ? ask(waiting, call)
-        : pause(Pace.jitter(POLL_EVERY_MS), call).thenCompose(done -> ask(brief, call)),
-        clientScope, scope);
-  }
-
   private Answer read(Request request) throws HoldfastException, InterruptedException {
     // Fail on a TLS error only before the first report. Later, a certificate rotation may cause it.
     request.failsOnTls = !hasReported;
-    return Reads.await(call -> ask(request, call), clientScope, scope);
-  }
-
-  private CompletableFuture<Answer> ask(Request request, Scope call) {
-    Future<?> warning = Loop.after(Cell.OPEN_WITHIN_MS,
-        () -> cell.log.unanswered(name, Cell.OPEN_WITHIN_MS, cell.router.describeOutage()));
-    call.onEnd(() -> warning.cancel(false));
-    return cell.askOwn(request, call);
+    return reads.read(request);
   }
 
   private void recover(HoldfastException error) throws HoldfastException, InterruptedException {
@@ -139,21 +114,7 @@ public final class LeaderObserver implements AutoCloseable {
       throw error;
     }
     cursor = null;
-    sleep(Pace.jitter(POLL_EVERY_MS));
-  }
-
-  private void sleep(long ms) throws HoldfastException, InterruptedException {
-    if (ms > 0) {
-      Reads.await(call -> pause(ms, call), clientScope, scope);
-    }
-  }
-
-  /** Completes with an empty Answer after this time, or as soon as the scope ends. */
-  private static CompletableFuture<Answer> pause(long ms, Scope call) {
-    var over = new CompletableFuture<Answer>();
-    new Scope(call).endAfter(ms, CancellationException::new)
-        .onEnd(() -> over.complete(Answer.EMPTY));
-    return over;
+    reads.sleep(Pace.jitter(ObserverReads.POLL_EVERY_MS));
   }
 
   /**

@@ -35,6 +35,7 @@ final class Lease {
   final Cell cell;
   final Terms terms;
   final String id;
+  final String number; // the lease's own ID, to which keys are attached
   final String path;
   final long attemptTimeoutMs;
 
@@ -72,6 +73,7 @@ final class Lease {
     this.terms = terms;
     this.forOneHold = forOneHold;
     id = opened.text("session");
+    number = opened.text("lease");
     path = "/v1/sessions/" + id;
     attemptTimeoutMs = Pace.attemptTimeoutMs(terms.ttlMs());
     extend(opened);

@@ -77,6 +77,10 @@ final class Race {
       beginAfter(Workers.SLOW_MS);
       return;
     }
+    if (isReceiving()) {
+      beginAfter(attemptTimeoutMs);
+      return;
+    }
     if (latest != null && latest.isUnderWay() && latest != overdue) {
       router.outage.noteSilence(latest.target);
       overdue = latest;
@@ -172,6 +176,12 @@ final class Race {
         ? Loop.HTTP.isBehind() : router.connections.wouldAddToBacklog(router.choose(previous())));
   }
 
+  /** On a slow link, overlapping copies of a large response would keep each from finishing. */
+  private boolean isReceiving() {
+    long sinceMs = Clock.nowMs() - attemptTimeoutMs;
+    return underWay.stream().anyMatch(each -> each.receivedAtMs >= sinceMs);
+  }
+
   private void beginAfter(long ms) {
     timer.cancel(false);
     timer = Loop.after(ms, this::begin);
@@ -179,9 +189,10 @@ final class Race {
 
   private void leave(Attempt attempt) {
     boolean isCancelledElectionRead = request.needsOrigin && !result.isDone();
+    boolean readsKeys = request.isAboutKeys && request.needsOrigin; // its page may be large
     if (request.opensSession()) {
       router.keepDetached(attempt); // so that its lease can be kept or closed
-    } else if (!attempt.request.isLongWait() && !isCancelledElectionRead) {
+    } else if (!attempt.request.isLongWait() && !isCancelledElectionRead && !readsKeys) {
       attempt.hasMissed = true; // so that the Batcher no longer counts it as in flight
       router.keepDetached(attempt); // so that its connection returns to the pool
       attempt.scope.endAfter(LINGER_MS, () -> Attempt.HUNG_UP);

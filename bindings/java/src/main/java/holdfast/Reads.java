@@ -63,7 +63,7 @@ final class Reads {
     return request;
   }
 
-  private static String encoded(String name) throws HoldfastException {
+  static String encoded(String name) throws HoldfastException {
     if (!StandardCharsets.UTF_8.newEncoder().canEncode(name)) {
       throw new HoldfastException("invalidArgument", "the name must be valid Unicode", null);
     }

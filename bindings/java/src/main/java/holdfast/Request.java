@@ -37,6 +37,9 @@ final class Request {
    */
   boolean beginsChange;
 
+  /** True if it reads or writes keys. It may then be large, and so may its response. */
+  boolean isAboutKeys;
+
   /**
    * The lease's deadline, for the requests that release locks, cancel an acquire or close a
    * session. Other clients may be waiting for them, so they don't back off until then.
@@ -108,7 +111,7 @@ final class Request {
   }
 
   boolean followsHint() {
-    return beginsChange || opensSession();
+    return beginsChange || opensSession() || isAboutKeys && method.equals("POST");
   }
 
   boolean isLongWait() {
@@ -120,6 +123,7 @@ final class Request {
     changed.replace("waitMs", Pace.SHORT_WAIT_MS);
     var retry = new Request(method, path, changed, ttlMs);
     retry.checkCell = checkCell;
+    retry.isAboutKeys = isAboutKeys;
     return retry;
   }
 }

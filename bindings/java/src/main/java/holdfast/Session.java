@@ -47,6 +47,10 @@ final class Session {
     return result.whenComplete((holds, error) -> router.waiters.remove(wish));
   }
 
+  long nextSeq() {
+    return ++seq;
+  }
+
   CompletableFuture<?> release(List<Hold> holds, Scope scope) {
     holds.forEach(hold -> lease.tokens.remove(hold.token()));
     CompletableFuture<?> all = CompletableFuture.completedFuture(null);

@@ -18,7 +18,6 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
-import java.util.function.IntPredicate;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import javax.net.ssl.SNIHostName;
@@ -78,6 +77,36 @@ final class Transport {
     public void onComplete() {}
   }
 
+  /** Reports the arrival of each part of a body. */
+  private record Reporting(BodySubscriber<String> text, Runnable onBytes)
+      implements BodySubscriber<String> {
+    @Override
+    public CompletionStage<String> getBody() {
+      return text.getBody();
+    }
+
+    @Override
+    public void onSubscribe(Flow.Subscription body) {
+      text.onSubscribe(body);
+    }
+
+    @Override
+    public void onNext(List<ByteBuffer> bytes) {
+      onBytes.run();
+      text.onNext(bytes);
+    }
+
+    @Override
+    public void onError(Throwable error) {
+      text.onError(error);
+    }
+
+    @Override
+    public void onComplete() {
+      text.onComplete();
+    }
+  }
+
   private final SSLContext context;
   private final NamedContext named; // null unless certificates are checked against a host name
   private final HttpClient http;
@@ -118,13 +147,12 @@ final class Transport {
   }
 
   /**
-   * Sends a request, which the scope's end cancels. Any thread may complete the future. If {@code
-   * closesAfter} accepts the response's status, the body is dropped and the connection closed.
+   * Sends a request, which the scope's end cancels. Any thread may complete the future.
    */
   CompletableFuture<Response> send(
-      HttpRequest message, boolean isLongWait, IntPredicate closesAfter, Scope scope) {
+      HttpRequest message, boolean isLongWait, ResponseListener listener, Scope scope) {
     var response = new CompletableFuture<Response>();
-    BodyHandler<?> handler = handlerFor(response, closesAfter);
+    BodyHandler<?> handler = handlerFor(response, listener);
     boolean hasThread = !isLongWait && threads < MAX_THREADS;
     final Future<?> call = hasThread
         ? onThread(message, handler, response, scope) : noThread(message, handler, response);
@@ -195,7 +223,7 @@ final class Transport {
   }
 
   private BodyHandler<?> handlerFor(
-      CompletableFuture<Response> response, IntPredicate closesAfter) {
+      CompletableFuture<Response> response, ResponseListener listener) {
     return head -> {
       if (named != null && named.refusal() != null) {
         response.completeExceptionally(named.refusal());
@@ -203,14 +231,15 @@ final class Transport {
       var body = BodyHandlers.ofString().apply(head);
       String cell = head.headers().firstValue("Holdfast-Cell").filter(IS_CELL_ID).orElse("");
       String leader = head.headers().firstValue("Holdfast-Leader").orElse("");
-      if (closesAfter.test(head.statusCode())) {
+      if (listener.test(head.statusCode())) {
         // Only a node sends its cell's ID. Its rejection must not be mistaken for a proxy's.
         String text = cell.isEmpty() ? "" : NO_LEADER;
         response.complete(new Response(head.statusCode(), cell, leader, text));
         return new Cancelling();
       }
       // Complete here, because the future of sendAsync() fails if it can't start a thread.
-      return BodySubscribers.mapping(body,
+      return BodySubscribers.mapping(
+          listener.onBytes() == null ? body : new Reporting(body, listener.onBytes()),
           text -> response.complete(new Response(head.statusCode(), cell, leader, text)));
     };
   }

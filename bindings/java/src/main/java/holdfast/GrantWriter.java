@@ -1,0 +1,79 @@
+package holdfast;
+
+import holdfast.Answer.Hold;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+
+/**
+ * Commits a grant's transactions, guarded by its holds. They use its own session, one at a time, so
+ * that the higher seq of the next write or of the release invalidates an abandoned one.
+ */
+final class GrantWriter implements Keys.Writer {
+  private static final Throwable RELEASED = new Sentinel("its grant has been released");
+
+  private final Grant grant;
+  private final Session session;
+  private final List<Hold> holds;
+  private final AsyncSemaphore turns = new AsyncSemaphore(1);
+  private final Scope untilRelease = new Scope();
+  private final Set<String> published = new HashSet<>(); // including unknown outcomes
+  private boolean hasPublished;
+
+  GrantWriter(Grant grant, Session session, List<Hold> holds) {
+    this.grant = grant;
+    this.session = session;
+    this.holds = holds;
+  }
+
+  @Override
+  public Map<String, Long> commit(Txn txn) throws HoldfastException, InterruptedException {
+    var commit = new Commit(txn, holds);
+    return commit.await(call -> inTurn(call, scope -> commit.send(session, published, scope)));
+  }
+
+  /** Commits a transaction that puts this key, and attaches the key to the grant's lease. */
+  void publish(String key, Txn put) throws HoldfastException, InterruptedException {
+    var commit = new Commit(put, holds);
+    commit.await(call -> inTurn(call, scope -> {
+      hasPublished = true;
+      boolean isNew = published.add(key);
+      return commit.send(session, published, scope).thenApply(answer -> {
+        if (isNew && answer.error() != null) {
+          published.remove(key);
+        }
+        return answer;
+      });
+    }));
+  }
+
+  /** Fails the pending writes. A write with a higher seq than the release would cancel it. */
+  void stop() {
+    untilRelease.end(RELEASED);
+  }
+
+  boolean hasPublished() {
+    return hasPublished;
+  }
+
+  private CompletableFuture<Answer> inTurn(
+      Scope call, Function<Scope, CompletableFuture<Answer>> send) {
+    return new Scope(call, untilRelease, session.lease.scope)
+        .run(scope -> turns.run(scope, () -> grant.held()
+            ? send.apply(scope) : CompletableFuture.failedFuture(RELEASED)))
+        .handle(this::outcomeOf).thenCompose(Function.identity());
+  }
+
+  /** A response to a false guard has already ended the lease, because it lacks that hold. */
+  private CompletableFuture<Answer> outcomeOf(Answer answer, Throwable error) {
+    if (!grant.held() && (error != null || !answer.flag("succeeded"))) {
+      return CompletableFuture.failedFuture(
+          untilRelease.reason() == null ? grant.whyNotHeld() : grant.newLoss(RELEASED));
+    }
+    return error == null
+        ? CompletableFuture.completedFuture(answer) : CompletableFuture.failedFuture(error);
+  }
+}

@@ -1,0 +1,111 @@
+package holdfast;
+
+import java.util.List;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * Follows the keys under one prefix. {@link Keys#observe} creates it.
+ *
+ * <p>It contacts the cell only during a call of {@link #next}, and queues nothing in between. A
+ * slow reader therefore skips states, but never sees part of a transaction, or an older state after
+ * a newer one. Any thread may use it. Concurrent calls of {@code next} take turns, and each state
+ * goes to one of them.
+ */
+public final class KeysObserver implements AutoCloseable {
+  /** What the mirror needs next. An interrupt leaves it unchanged, so that next() can resume. */
+  private enum Step { LOAD, POLL, CATCH_UP }
+
+  private final String prefix;
+  private final ObserverReads reads;
+  private final ReentrantLock reading = new ReentrantLock(); // guards the fields below
+  private final Mirror mirror;
+  private Step step = Step.LOAD;
+  private List<KeyValue> reported; // null before the first report
+
+  KeysObserver(Cell cell, Scope clientScope, String prefix) {
+    this.prefix = prefix;
+    reads = new ObserverReads(cell, clientScope, prefix,
+        (request, call) -> new OtherCellTimeout(cell, call).ask(request));
+    mirror = new Mirror(prefix, this::read);
+  }
+
+  /**
+   * Returns the current keys on the first call, even if there are none. Each later call waits until
+   * they differ from those returned last. While the cell is unreachable, it retries without a time
+   * limit, and logs one warning after 30 s.
+   *
+   * @return an unmodifiable list of all the keys, as from {@link Keys#list}
+   * @throws HoldfastException with the code closed if the observer or its client is closed; with
+   *     unavailable if only other cells have responded for 30 s, as after a restore; or if retrying
+   *     can't help, for example with invalidArgument or permissionDenied
+   * @throws InterruptedException if the thread is interrupted; the observer remains usable
+   */
+  public List<KeyValue> next() throws HoldfastException, InterruptedException {
+    reading.lockInterruptibly();
+    try {
+      reads.startWaiting();
+      while (true) {
+        if (advance()) {
+          List<KeyValue> keys = mirror.keys();
+          if (!keys.equals(reported)) {
+            reported = keys;
+            return keys;
+          }
+        }
+      }
+    } finally {
+      reads.stopWaiting();
+      reading.unlock();
+    }
+  }
+
+  /** Closes the observer's connection. A call of next() that is waiting then throws. */
+  @Override
+  public void close() {
+    reads.close();
+  }
+
+  /** Takes one step, and returns true if the mirror is then consistent. */
+  private boolean advance() throws HoldfastException, InterruptedException {
+    try {
+      if (step == Step.LOAD) {
+        mirror.load();
+        step = Step.POLL;
+      } else if (step == Step.CATCH_UP) {
+        mirror.catchUp();
+        step = Step.POLL;
+      } else {
+        step = poll();
+      }
+    } catch (HoldfastException error) {
+      step = Step.LOAD; // also after a lost right, which may have hidden events
+      if (!HoldfastException.hasCode(error, "compacted")) {
+        throw error;
+      }
+      reads.sleep(Pace.jitter(ObserverReads.POLL_EVERY_MS));
+    }
+    return step == Step.POLL;
+  }
+
+  private Step poll() throws HoldfastException, InterruptedException {
+    long cursor = mirror.cursor();
+    Answer page = reads.poll(KeyReads.poll(prefix, cursor, ObserverReads.LONG_POLL_MS),
+        KeyReads.poll(prefix, cursor, 0));
+    if (page.list("items").isEmpty()) {
+      mirror.checkPrefix();
+      // Don't spin if a proxy responds without waiting.
+      reads.sleep(page.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
+    }
+    if (cursor == 0) {
+      return Step.LOAD; // a poll from a new cell's cursor omits compacted events without an error
+    }
+    mirror.apply(page, page.revision("upto"));
+    return page.flag("more") ? Step.CATCH_UP : Step.POLL;
+  }
+
+  private Answer read(Request request) throws HoldfastException, InterruptedException {
+    // Fail on a TLS error only before the first report. Later, a certificate rotation may cause it.
+    request.failsOnTls = reported == null;
+    return reads.read(request);
+  }
+}

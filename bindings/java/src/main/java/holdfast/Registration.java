@@ -1,0 +1,53 @@
+package holdfast;
+
+import java.util.Objects;
+import java.util.concurrent.ExecutionException;
+
+/** One call of Client.register(). It publishes the key before each run of the work. */
+final class Registration {
+  private final String key;
+  private final String value;
+  private final LeaderWork work;
+  private volatile HoldfastException rejection; // of the latest publish
+
+  Registration(String key, String value, LeaderWork work) {
+    this.key = Objects.requireNonNull(key, "key");
+    this.value = Objects.requireNonNull(value, "value");
+    this.work = Objects.requireNonNull(work, "work");
+  }
+
+  void run(Client client, Scope clientScope, Log log, LockOptions options)
+      throws HoldfastException, InterruptedException, ExecutionException {
+    var loop = new LeaderLoop(client, clientScope, log, key, this::serveTerm);
+    try {
+      // Check first, or a standby would learn of its mistake only when it is needed.
+      KeyLimits.checkName(key);
+      KeyLimits.checkValue(KeyLimits.utf8("value", value));
+    } catch (HoldfastException invalid) {
+      loop.reportEnd(invalid);
+      throw invalid;
+    }
+    try {
+      loop.run("", options);
+    } catch (ExecutionException failed) {
+      if (failed.getCause() == rejection) {
+        throw rejection; // like a rejected campaign, since the application's work hasn't failed
+      }
+      throw failed;
+    }
+  }
+
+  private void serveTerm(Grant grant) throws Exception {
+    try {
+      grant.publish(key, value);
+    } catch (LockLostException lost) {
+      return; // lead() notices the loss when it resigns, and campaigns again
+    } catch (HoldfastException error) {
+      rejection = error;
+      throw error;
+    }
+    if (!grant.shouldStop()) {
+      work.run(grant);
+    }
+  }
+}
