@@ -204,6 +204,89 @@ export function lead(
   client: Client, name: string, value: string,
   work: (grant: Grant, signal: AbortSignal) => unknown): Promise<void>;
 
+/** A key at one moment. */
+export interface KeyValue {
+  readonly key: string;
+  /** The value, decoded as UTF-8. Invalid bytes become U+FFFD. */
+  readonly value: string;
+  /** The exact bytes of the value. In an observer's states, each access returns a new copy. */
+  readonly valueBytes: Uint8Array;
+  /** The revision of the key's last change. It is never 0, and never reused. */
+  readonly revision: bigint;
+}
+
+/** Changes that the cell applies together, or not at all. It and its records are plain objects. */
+export interface Txn {
+  /** The revision that each of these keys must have. 0n means that the key must not exist. */
+  if?: Record<string, bigint>;
+  put?: Record<string, string | Uint8Array>;
+  delete?: readonly string[];
+}
+
+/**
+ * The states of the keys under a prefix. It can be iterated once. `await using` stops it. Each
+ * array is the caller's own, but its elements are frozen, because later states share them.
+ */
+export interface KeysObserver extends AsyncIterable<KeyValue[]>, Disposal {
+  /** Waits for the next state, and keeps the process alive meanwhile. */
+  next(): Promise<IteratorResult<KeyValue[], void>>;
+  /** Stops observing, as `break` does. A pending `next()` resolves as done. */
+  return(): Promise<IteratorResult<KeyValue[], void>>;
+  [Symbol.asyncIterator](): KeysObserver;
+}
+
+/**
+ * Reads and writes the cell's keys. `get` and `list` are linearizable, and reject with
+ * `unavailable` after 30 s without a response.
+ */
+export interface Keys {
+  /** Resolves to null if the key doesn't exist. */
+  get(key: string, options?: ReadOptions): Promise<KeyValue | null>;
+  /**
+   * Reads the keys whose names begin with `prefix`, as they were at one moment, sorted by the UTF-8
+   * bytes of their names. Rejects if the prefix is invalid, or the caller may not read it.
+   */
+  list(prefix: string, options?: ReadOptions): Promise<KeyValue[]>;
+  /**
+   * Yields what `list` returns, and again after changes. It may skip states, but never shows part
+   * of a transaction, goes back or misses the last state. It retries and throws as
+   * `Client.observe` does, and also throws `unavailable` if only other cells respond for 30 s.
+   */
+  observe(prefix: string, options?: ReadOptions): KeysObserver;
+  /** Sets the key, and resolves to its new revision. It fails as `commit` does. */
+  put(key: string, value: string | Uint8Array, options?: ReadOptions): Promise<bigint>;
+  /** Deletes the key, if it exists. It fails as `commit` does. */
+  delete(key: string, options?: ReadOptions): Promise<void>;
+  /**
+   * Applies the transaction at most once, and resolves to the new revision of each key in `put`.
+   * Rejects with `conflict` if a condition is false, and with `resourceExhausted` beyond a limit.
+   * After `unavailable`, `closed`, `leaseLost`, `released` or an abort, a transaction that was
+   * already sent may have been applied.
+   */
+  commit(txn: Txn, options?: ReadOptions): Promise<ReadonlyMap<string, bigint>>;
+}
+
+/**
+ * Returns the cell's keys. Given a grant, the cell applies each write only while the grant holds
+ * all its locks. Such writes run one at a time, retry until the grant ends, and then reject with
+ * the reason of `grant.signal`. Throws `invalidArgument` for a program's own implementation of
+ * `Client` or `Grant`.
+ */
+export function keys(source: Client | Grant): Keys;
+
+/**
+ * Sets a key that the cell deletes when the grant is released or its lease expires. It is guarded
+ * like the writes of `keys(grant)`, whose later puts keep the key attached to the grant.
+ */
+export function publish(
+  grant: Grant, key: string, value: string | Uint8Array, options?: ReadOptions): Promise<void>;
+
+/**
+ * Publishes `value` under a key for as long as `work` runs, and again after a loss. It is `lead`
+ * for the election with the key's name, so a second process with the same key waits.
+ */
+export const register: typeof lead;
+
 export class HoldfastError extends Error {
   constructor(fields: { code: string; message: string; cause?: unknown });
   /** `leaseLost`, `unavailable`, `timeout`, `closed`, `released`, or a code of the HTTP API. */

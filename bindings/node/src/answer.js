@@ -13,6 +13,14 @@ const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
  * @typedef {import("./connections.js").Response} Response
  * @typedef {(id: string) => Error | undefined} CheckId Returns an error for another cell's ID.
  *
+ * @typedef {object} Item A key, with `key`, or an event, with `type` and `name`.
+ * @property {string} key
+ * @property {string} type
+ * @property {string} name
+ * @property {string} revision
+ * @property {string | {base64: string}} [value] only a key has a binary value here
+ * @property {string} [valueBase64] an event's binary value
+ *
  * @typedef {object} Answer A parsed response, with all fields that this package reads.
  * @property {number} sent when the attempt that received this response was sent
  * @property {boolean} [isHinted] it came from the leader hint instead of the preferred address
@@ -21,6 +29,7 @@ const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
  * @property {number} [holdCount]
  * @property {Hold[]} [granted]
  * @property {string} [session]
+ * @property {string} [lease]
  * @property {string} [cell]
  * @property {number} [leader] in a status, the leader's ID, or 0
  * @property {unknown[]} [nodes]
@@ -30,7 +39,10 @@ const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
  * @property {number} [waiterCount]
  * @property {string | null} [value]
  * @property {string} [valueBase64]
- * @property {unknown[]} [items]
+ * @property {string} [key]
+ * @property {boolean} [succeeded]
+ * @property {(Item | boolean)[]} [results] of a transaction: a put's key, or a delete's boolean
+ * @property {Item[]} [items]
  * @property {boolean} [more]
  * @property {string} [revision]
  * @property {string} [upto]
@@ -134,6 +146,13 @@ function badAnswer({ status, text }) {
 }
 
 /**
+ * Returns true if an attempt failed with a node's own 503, and not with a proxy's.
+ * @param {Error} error
+ */
+const isNodesOwn = (error) =>
+  error instanceof BadAnswer && !(error instanceof BadStatus) && "code" in error;
+
+/**
  * Parses a response, and throws unless it is a final result from the client's own cell.
  * @param {string} method
  * @param {Response} response
@@ -206,4 +225,6 @@ function splitBatch(response, count, checkId) {
   return results.map((result) => new Result(response, Object(result)));
 }
 
-module.exports = { BadAnswer, BadStatus, OtherCell, cellIdIn, readAnswer, readBatch, splitBatch };
+module.exports = {
+  BadAnswer, BadStatus, OtherCell, cellIdIn, isNodesOwn, readAnswer, readBatch, splitBatch,
+};

@@ -116,4 +116,4 @@ class Backoff {
   }
 }
 
-module.exports = { Backoff, OutageDelay };
+module.exports = { Backoff, LONGEST_DELAY_MS, OutageDelay };

@@ -7,7 +7,7 @@ const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
 const { Endpoint } = require("./endpoint.js");
-const { closed, unavailable } = require("./errors.js");
+const { closed, hasCode, unavailable } = require("./errors.js");
 const { SHORT_WAIT_MS, attemptTimeoutMs, jitter } = require("./pace.js");
 const { Race, waitMsOf } = require("./race.js");
 const { Renewer } = require("./renewer.js");
@@ -133,7 +133,9 @@ class Cell {
    */
   async read(request, signal) {
     const answer = await this.ask({ ...request, isElectionRead: true }, signal);
-    if (answer.cell && !answer.error) await this.confirm(answer.cell, signal);
+    // A missing key is a result too, so it must not come from another cell.
+    const isResult = !answer.error || (request.isAboutKeys && hasCode(answer.error, "notFound"));
+    if (answer.cell && isResult) await this.confirm(answer.cell, signal);
     return answer;
   }
 

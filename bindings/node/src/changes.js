@@ -1,4 +1,4 @@
-// Sends one lease's acquires and releases, with sequence numbers. Callers send one at a time.
+// Sends one lease's changes, with sequence numbers. Callers send one at a time.
 "use strict";
 
 const { now } = require("./clock.js");
@@ -58,6 +58,22 @@ class Changes {
     for (const { lock, token } of holds) {
       await this.lease.post("release", { seq: ++this._seq, lock, token }, signal);
     }
+  }
+
+  /**
+   * Sends a transaction, and resolves to the response, which may be a rejection. It also works
+   * after the lease's deadline.
+   * @param {import("./txn.js").TxnBody} txn
+   * @param {Scope} signal
+   */
+  async commit(txn, signal) {
+    const { cell, path, terms: { ttlMs }, tokens } = this.lease;
+    const known = [...tokens];
+    const body = { seq: ++this._seq, ...txn };
+    const request = { method: "POST", path: `${path}/txn`, body, ttlMs, isAboutKeys: true };
+    const answer = await cell.ask(request, signal);
+    if (!answer.error || hasCode(answer.error, "leaseNotFound")) this.lease.onAnswer(answer, known);
+    return answer;
   }
 
   /**

@@ -144,7 +144,7 @@ class Client {
           const holds = await session.acquire(asked, until, scope, () => { wasQueued = true; });
           if (scope.aborted) session.lease.tokens.clear(); // the caller never receives this grant
           scope.throwIfAborted();
-          if (holds) return new Grant(this._pool, session, holds, maxHoldMs);
+          if (holds) return new Grant(this, session, holds, maxHoldMs);
           this._pool.recycle(session);
           return null;
         } catch (error) {

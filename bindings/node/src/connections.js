@@ -33,6 +33,7 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
  * @typedef {object} Attempt One HTTP request.
  * @property {Target} target
  * @property {number} sent
+ * @property {number} receivedAt when the latest part of the response's body arrived
  * @property {Promise<Response>} response
  * @property {() => void} hangUp
  * @property {() => void} unref lets the process exit without the response
@@ -133,14 +134,15 @@ class Connections {
     };
     const timer = setTimeout(hangUp, LONGEST_ATTEMPT_MS);
     timer.unref();
-    const response = this._read(request, target, sent).finally(() => {
+    const onData = () => { attempt.receivedAt = now(); };
+    const response = this._read(request, target, sent, onData).finally(() => {
       clearTimeout(timer);
       this.attempts.delete(attempt);
     });
     /** @type {Attempt} */
     const attempt = {
       target, sent, response, hangUp, unref, hasMissed: false, isLongWait: false, isHinted: false,
-      isBatch: false, users: 1,
+      isBatch: false, users: 1, receivedAt: -Infinity,
     };
     this.attempts.add(attempt);
     request.end(text);
@@ -217,9 +219,10 @@ class Connections {
    * @param {import("node:http").ClientRequest} request
    * @param {Target} target
    * @param {number} sent
+   * @param {() => void} onData
    * @returns {Promise<Response>}
    */
-  _read(request, target, sent) {
+  _read(request, target, sent, onData) {
     return new Promise((resolve, reject) => {
       request.on("error", reject);
       request.on("response", (/** @type {import("node:http").IncomingMessage} */ response) => {
@@ -228,6 +231,7 @@ class Connections {
         let text = "";
         response.setEncoding("utf8").on("error", reject);
         response.on("data", (/** @type {string} */ piece) => {
+          onData();
           text += piece;
           if (text.length > MAX_ANSWER_LENGTH) request.destroy(new BadAnswer("response too long"));
         });

@@ -2,17 +2,16 @@
 "use strict";
 
 const { Buffer } = require("node:buffer");
-const { Scope, scoped, sleep } = require("./abort.js");
+const { scoped, sleep } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { holderOf, lockRequest } = require("./describe.js");
-const { makeDisposable } = require("./dispose.js");
 const { hasCode } = require("./errors.js");
-const { DEFAULT_TTL_MS, readSignal } = require("./options.js");
+const { LONGEST_PAUSE_MS, ObserverReads, checkPage, makeObserver } = require("./observer.js");
+const { readSignal } = require("./options.js");
 const { pauseMs } = require("./pace.js");
 
 const MAX_EVENTS = 16; // events only trigger a read of the lock, and may carry large values
-const LONGEST_PAUSE_MS = 1000;
 
 /**
  * @typedef {import("./answer.js").Answer} Answer
@@ -41,16 +40,6 @@ async function leader(cell, name, signals) {
 }
 
 /**
- * Rejects a response without a page of items, such as a proxy's empty response.
- * @param {"revision" | "upto"} field
- * @returns {(answer: Answer) => Error | undefined}
- */
-const checkPage = (field) => ({ error, items, [field]: cursor }) => {
-  const isPage = Array.isArray(items) && /^\d+$/.test(String(cursor));
-  return error || isPage ? undefined : new Error(`the response has no ${field}`);
-};
-
-/**
  * Returns the leader's token, or 0 unless the lock is an election with a leader.
  * @param {Answer} lock
  */
@@ -71,12 +60,11 @@ class Watch {
     this._cell = cell;
     this._lockRequest = lockRequest(name);
     this._name = encodeURIComponent(name);
-    this._warn = () => cell.log.unanswered(name, OPEN_WITHIN_MS, cell.router.describeOutage());
+    this._reads = new ObserverReads(cell, name);
     this._signals = signals;
     /** @type {string | undefined} the last read of the lock reflects all events up to this one */
     this._cursor = undefined;
     this._newestTerm = 0n;
-    this._hasConnected = false;
     this._earlyResponses = 0;
   }
 
@@ -135,59 +123,29 @@ class Watch {
     return items.length > 0;
   }
 
-  /** @param {Pick<import("./race.js").Request, "path" | "waitMs" | "check">} fields */
-  async _read(fields) {
-    // Before the first response, a TLS error suggests misconfiguration, and fails the read. Later
-    // it may be due to a certificate rotation, so the read is retried.
-    const request = {
-      ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: !this._hasConnected,
-    };
-    const warning = setTimeout(this._warn, OPEN_WITHIN_MS);
-    const answer = await scoped(this._signals, (signal) => this._cell.read(request, signal))
-      .finally(() => clearTimeout(warning));
-    this._hasConnected = true;
-    return answer;
+  /** @param {import("./observer.js").ReadFields} fields */
+  _read(fields) {
+    return this._reads.read(fields, this._signals);
   }
 }
 
 /**
- * Sends requests only while a next() is pending, so nothing queues up for a slow reader.
  * @param {Cell} cell
  * @param {string} name
  * @param {ReadOptions} options
- * @param {Scope} closing aborts when the client closes
+ * @param {import("./abort.js").Scope} closing aborts when the client closes
  * @returns {import("../index").Observer}
  */
 function observe(cell, name, options, closing) {
-  const returning = new Scope();
-  async function* follow() {
+  return makeObserver(async function* (returning) {
     const watch = new Watch(cell, name, [returning, readSignal(options), closing]);
-    try {
-      for (let last; ; await watch.waitForChange()) {
-        const current = await watch.readLeader();
-        const state = current && `${current.token} ${current.valueBytes.toString("base64")}`;
-        if (state !== last) yield current;
-        last = state;
-      }
-    } catch (error) {
-      if (!returning.aborted) throw error;
+    for (let last; ; await watch.waitForChange()) {
+      const current = await watch.readLeader();
+      const state = current && `${current.token} ${current.valueBytes.toString("base64")}`;
+      if (state !== last) yield current;
+      last = state;
     }
-  }
-  const states = follow();
-  /** @type {import("../index").Observer} */
-  const observer = {
-    next: () => states.next(),
-    // A generator's own return() would queue behind a pending next(), until the leader changes.
-    return() {
-      returning.abort();
-      return states.return();
-    },
-    [Symbol.asyncIterator]() {
-      return this;
-    },
-  };
-  makeDisposable({ prototype: observer }, async () => { await observer.return(); });
-  return observer;
+  });
 }
 
 module.exports = { leader, observe };

@@ -12,19 +12,22 @@ const releaseReason = () =>
 
 class Grant {
   /**
-   * @param {import("./pool.js").Pool} pool
+   * @param {import("./client.js").Client} client
    * @param {import("./changes.js").Changes} session
    * @param {import("./answer.js").Hold[]} holds
    * @param {number} maxHoldMs 0 is no limit
    */
-  constructor(pool, session, holds, maxHoldMs) {
+  constructor(client, session, holds, maxHoldMs) {
     this.token = BigInt(holds[0].token);
     this.tokens = new Map(holds.map(({ lock, token }) => [lock, BigInt(token)]));
     this.permitNumbers = holds[0].permitNumbers || [];
-    this._pool = pool;
+    this._client = client;
+    this._pool = client._pool;
     this._session = session;
     this._holds = holds;
     this._isReleased = false;
+    /** @type {import("./commit.js").GuardedWriter | undefined} created by keys() or publish() */
+    this._writer = undefined;
     /** @type {AbortController | undefined} */
     this._controller = undefined;
     Object.defineProperty(this, "signal", OWN_SIGNAL);
@@ -37,7 +40,7 @@ class Grant {
     this._unlink = onAbort(lease.signal, () => {
       this._ending().abort(nameLoss(holds[0].lock, lease.signal.reason));
       this._logLoss(lease.signal.reason);
-      if (now() >= lease.endsAt) pool.discard(session);
+      if (now() >= lease.endsAt) this._pool.discard(session);
     });
     /** @type {Promise<void> | undefined} */
     this._released = undefined;
@@ -101,13 +104,13 @@ class Grant {
   /** @param {import("./abort.js").Scope} signal */
   async _send(signal) {
     const session = this._session;
-    if (session.lease.terms.minHoldMs === 0) {
+    if (session.lease.terms.minHoldMs === 0 && !this._writer?.hasPublished) {
       await session.release(this._holds, signal);
       this._pool.keepIdle(session);
       return;
     }
-    // A release request would free the lock before its minimum hold time, so close the lease
-    // instead. Closing doesn't report a lost lock, so renew first to detect that.
+    // A release request would free the lock before its minimum hold time, and leave the published
+    // keys, so close the lease instead. Closing doesn't report a lost lock, so renew first.
     await session.lease.post("renew", {}, signal);
     const error = await abortable(this._pool.discard(session), signal);
     if (error) throw error;

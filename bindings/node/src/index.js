@@ -1,4 +1,4 @@
-// Locks and elections from a Holdfast cell, over its HTTP API. index.d.ts describes the interface.
+// Locks, elections and keys from a Holdfast cell, over HTTP. index.d.ts describes the interface.
 //
 // A Client uses a separate session for each grant. A session's Changes sends the requests of one
 // Lease, which tracks the deadline. The Cell runs a Race of overlapping attempts for each request,
@@ -8,7 +8,9 @@
 
 const { Client } = require("./client.js");
 const { HoldfastError } = require("./errors.js");
+const { keys } = require("./keys.js");
 const { lead } = require("./lead.js");
+const { publish, register } = require("./publish.js");
 const { Session } = require("./session.js");
 
 /** @type {typeof import("../index").connect} */
@@ -17,4 +19,4 @@ function connect(config = {}) {
 }
 
 // `import` works too, because Node detects the exported names in this object literal.
-module.exports = { HoldfastError, Session, connect, lead };
+module.exports = { HoldfastError, Session, connect, keys, lead, publish, register };

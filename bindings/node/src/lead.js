@@ -30,6 +30,32 @@ const HAS_ENDED = "lead() has ended, and won't campaign again";
  */
 async function lead(client, name, value, options = {}, work) {
   if (typeof options === "function" && !work) return lead(client, name, value, {}, options);
+  return warnAtEnd(client, name, options, async (warn) => {
+    const checked = checkArguments("lead(client, name, value, { signal }, work)", options, work);
+    return serveTerms(client, name, value, checked.options, checked.work, warn);
+  });
+}
+
+/**
+ * @param {string} usage
+ * @param {import("../index").CampaignOptions | Work} options
+ * @param {Work | undefined} work
+ */
+function checkArguments(usage, options, work) {
+  if (typeof options !== "object" || options instanceof AbortSignal || typeof work !== "function") {
+    throw invalid(`wrong arguments: write ${usage}`);
+  }
+  return { options, work };
+}
+
+/**
+ * Runs `serve`, and logs why it has ended, unless that is a shutdown or a closed client.
+ * @param {import("../index").Client} client
+ * @param {string} name
+ * @param {unknown} options
+ * @param {(warn: Warn) => Promise<Failure | null>} serve
+ */
+async function warnAtEnd(client, name, options, serve) {
   // A program may pass its own implementation of the interface, such as a wrapper.
   const log = client instanceof Client ? client._cell.log : new Log(console);
   /** @type {Warn} */
@@ -37,7 +63,7 @@ async function lead(client, name, value, options = {}, work) {
     const election = typeof name === "string" ? JSON.stringify(name) : inspect(name);
     log.warn(printable(`election ${election}: ${text}`) + (failure ? describe(failure) : ""));
   };
-  const failure = await serveTerms(client, name, value, options, work, warn).catch((error) => {
+  const failure = await serve(warn).catch((error) => {
     if (!hasCode(error, "closed")) warn(`${HAS_ENDED}: ${messageOf(error)}`);
     throw error;
   });
@@ -46,7 +72,6 @@ async function lead(client, name, value, options = {}, work) {
     throw failure.error;
   }
   if (!isAborted(Object(options).signal)) warn(`${HAS_ENDED}: the work returned`);
-  return undefined;
 }
 
 /** @param {any} error */
@@ -75,14 +100,11 @@ function describe({ error }) {
  * @param {import("../index").Client} client
  * @param {string} name
  * @param {string} value
- * @param {import("../index").CampaignOptions | Work} options
- * @param {Work | undefined} work
+ * @param {import("../index").CampaignOptions} options
+ * @param {Work} work
  * @param {Warn} warn
  */
 async function serveTerms(client, name, value, options, work, warn) {
-  if (typeof options !== "object" || options instanceof AbortSignal || typeof work !== "function") {
-    throw invalid("wrong arguments: write lead(client, name, value, { signal }, work)");
-  }
   const { signal: stop, timeoutMs, terms } = readCampaignOptions(name, value, options);
   if (timeoutMs !== Infinity) {
     throw invalid("lead() doesn't accept the option timeoutMs: abort its signal to stop it");
@@ -193,4 +215,4 @@ function causesOf(error) {
   return [...chain];
 }
 
-module.exports = { lead };
+module.exports = { checkArguments, lead, serveTerms, warnAtEnd };

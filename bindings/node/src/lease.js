@@ -101,6 +101,8 @@ class Lease {
     this.cell = cell;
     this.terms = terms;
     this.id = opened.session;
+    /** The lease's own ID, to which keys are attached. */
+    this.number = opened.lease;
     this.attemptTimeout = attemptTimeoutMs(terms.ttlMs);
     this.path = `/v1/sessions/${opened.session}`;
     /** @type {Set<string>} the tokens that were returned to the application */

@@ -66,12 +66,12 @@ class Log {
   }
 
   /**
-   * @param {string} election
+   * @param {string} name an election or a prefix
    * @param {number} ms
    * @param {string} causes
    */
-  unanswered(election, ms, causes) {
-    this.warn(`the observer of ${quoted(election)} has had no response for ` +
+  unanswered(name, ms, causes) {
+    this.warn(`the observer of ${quoted(name)} has had no response for ` +
       `${ms / 1000} s${causes && `: ${causes}`}`);
   }
 

@@ -129,6 +129,22 @@ function readSignal(options) {
 }
 
 /**
+ * Like readSignal(), but rejects a number, signal or callback in place of the options. A caller
+ * who passes a TTL to put() must not get a permanent key.
+ * @param {import("../index").ReadOptions} options
+ */
+function signalIn(options) {
+  if (typeof options !== "object" || !options || options instanceof AbortSignal) {
+    throw invalid("the options must be an object, such as { signal }");
+  }
+  const signal = readSignal(options);
+  if (signal && typeof signal.addEventListener !== "function") {
+    throw invalid("the option signal must be an AbortSignal");
+  }
+  return signal;
+}
+
+/**
  * @param {string} method
  * @param {unknown} options
  * @returns {[what: string, advice: string] | undefined}
@@ -169,5 +185,5 @@ function checkOptions(log, method, options) {
 
 module.exports = {
   DEFAULT_TTL_MS, checkOptions, isText, numberIn, readCampaignOptions, readConfig, readLockOptions,
-  readSignal,
+  readSignal, signalIn,
 };

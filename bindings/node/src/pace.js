@@ -8,6 +8,7 @@ const SHORT_WAIT_MS = 100;
 const FIRST_PAUSE_MS = 10;
 const MAX_RETRIES = 32;
 const RETRY_EVERY_MS = 100;
+const SLOW_LINK_BYTES_PER_MS = 250; // 2 Mbit/s
 
 /**
  * Returns how long an attempt may go without a response before it is overdue.
@@ -25,6 +26,13 @@ const attemptTimeoutMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
  */
 const firstAttemptTimeoutMs = (ttlMs, hasHint) =>
   (hasHint ? Math.max(attemptTimeoutMs(ttlMs), 500) : attemptTimeoutMs(ttlMs));
+
+/**
+ * Returns how long a body takes to send on a low-bandwidth link. A client can't see that progress,
+ * because the kernel buffers the body.
+ * @param {object} body
+ */
+const uploadMs = (body) => Math.floor(JSON.stringify(body).length / SLOW_LINK_BYTES_PER_MS);
 
 /**
  * Randomizes a delay, so that round-robin balancing can't always pick the same hung node.
@@ -66,5 +74,5 @@ class RetryBudget {
 
 module.exports = {
   FIRST_PAUSE_MS, RetryBudget, SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter,
-  pauseMs,
+  pauseMs, uploadMs,
 };

@@ -9,7 +9,7 @@ const { now } = require("./clock.js");
 const { HungUp, isUnconnected, lacksDescriptors } = require("./connections.js");
 const { HoldfastError, hasCode } = require("./errors.js");
 const {
-  SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter, pauseMs,
+  SHORT_WAIT_MS, attemptTimeoutMs, firstAttemptTimeoutMs, jitter, pauseMs, uploadMs,
 } = require("./pace.js");
 const { ANONYMOUS_REFUSALS } = require("./router.js");
 const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
@@ -37,6 +37,9 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  * @property {boolean} [takesAnyCell] the responding node's cell isn't checked
  * @property {boolean} [isElectionRead] it has no session, so its response's cell ID is checked, and
  *   stored in `cell`. Cancelling it closes its connections.
+ * @property {boolean} [isAboutKeys] its body or its response may be large, so no attempt starts
+ *   during a transfer. A transaction follows the leader hint, but can't be batched.
+ * @property {(error: Error) => void} [onFailure] receives the error of each failed attempt
  * @property {boolean} [failsOnTls] fail at once if TLS is rejected and no address responds
  * @property {(answer: Answer) => Error | undefined} [check] an error from it fails the attempt
  * @property {(answer: Answer) => void} [unused] receives the discarded responses. It is set only
@@ -52,7 +55,8 @@ const waitMsOf = ({ body, waitMs }) => waitMs || (body && body.waitMs) || 0;
 const isTlsRefusal = ({ code }) => TLS_REFUSAL.test(String(code));
 
 /** @param {Request} request */
-const followsHint = ({ change, unused: opensSession }) => !!(change || opensSession);
+const followsHint = ({ change, unused: opensSession, isAboutKeys, body }) =>
+  !!(change || opensSession || (isAboutKeys && body));
 
 class Race {
   /**
@@ -68,6 +72,7 @@ class Race {
     this._reject = reject;
     this._attemptTimeoutMs = attemptTimeoutMs(request.ttlMs);
     this._waitMs = waitMsOf(request);
+    this._uploadMs = request.isAboutKeys && request.body ? uploadMs(request.body) : 0;
     /** @type {Set<Attempt>} */
     this._underWay = new Set();
     /** @type {Attempt | undefined} */
@@ -119,14 +124,14 @@ class Race {
    * @param {Promise<import("./connections.js").Response | null>} response null for a rejected batch
    */
   follow(attempt, response) {
-    this._beginAfter(this._waitMs + this._patienceMs(attempt));
+    this._beginAfter(this._waitMs + this._uploadMs + this._patienceMs(attempt));
     this._underWay.add(this._latest = attempt);
     response.then((got) => (got ? this._onResponse(attempt, got) : this._onRefusedBatch(attempt)))
       .catch((error) => this._onFailure(attempt, error));
   }
 
   _begin() {
-    if (this._isOver) return;
+    if (this._isOver || this._waitsForTransfer()) return;
     if (this._latest && this._underWay.has(this._latest) && this._latest !== this._overdue) {
       this._router.outage.noteSilence(this._latest.target);
       this._backOff(this._overdue = this._latest, true);
@@ -154,6 +159,18 @@ class Race {
     this._backoff = this._backoff || new Backoff(this._router.delay, this._request, this._limit,
       (until) => this._isDelayed && this._timer && this._beginAfter(until - now()));
     this._backoff.double(attempt, isOverdue, this._router.targets().length);
+  }
+
+  /**
+   * Returns true if it has postponed the next attempt, because a response is still arriving. On a
+   * low-bandwidth link, overlapping copies of it would keep each other from finishing.
+   */
+  _waitsForTransfer() {
+    if (!this._request.isAboutKeys) return false;
+    const receivedAt = Math.max(...[...this._underWay].map((attempt) => attempt.receivedAt));
+    const leftMs = receivedAt + this._attemptTimeoutMs - now();
+    if (leftMs > 0) this._beginAfter(leftMs);
+    return leftMs > 0;
   }
 
   /** Returns true if it has postponed the next attempt until the end of the backoff's delay. */
@@ -303,6 +320,7 @@ class Race {
     this._underWay.delete(attempt);
     this._router.onFailure(attempt, error);
     this._failures.set(attempt.target, error);
+    if (this._request.onFailure) this._request.onFailure(error);
     const isPoll = this._waitMs > 0 && !this._request.change;
     if (lacksDescriptors(error) && !isPoll) this._router.starved.add(this);
     const refusal = this._request.failsOnTls && this._refusedEverywhere();
@@ -345,8 +363,10 @@ class Race {
     this._router.starved.delete(this);
     if (this._backoff) this._backoff.forget();
     clearTimeout(this._timer);
+    // Another copy of a page of keys would slow down the next page.
+    const readsKeys = this._request.isAboutKeys && !this._request.body;
     for (const attempt of this._underWay) {
-      if (attempt.isLongWait) attempt.hangUp();
+      if (attempt.isLongWait || readsKeys) attempt.hangUp();
       else this._router.keepDetached(attempt);
     }
   }

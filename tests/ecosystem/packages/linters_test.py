@@ -34,7 +34,7 @@ declare const process: any;
 interface Number { unref(): void } // the timers of the DOM's types are numbers
 """
 TYPED_USE = """
-import { connect, lead, Client, Grant, HoldfastError, Session } from "./index";
+import { connect, keys, lead, Client, Grant, HoldfastError, Session } from "./index";
 import { Client as ClientClass } from "./src/client.js";
 import { Session as SessionClass } from "./src/session.js";
 
@@ -44,6 +44,8 @@ export const code: string = new HoldfastError({ code: "a", message: "b" }).code;
 export const led: Promise<void> = lead(connect(), "a", "b", (g, stop) => g.held || stop.aborted);
 // @ts-expect-error: lead has no timeout
 lead(connect(), "a", "b", { timeoutMs: 1 }, () => {});
+// @ts-expect-error: a number can't hold every revision
+keys(connect()).commit({ if: { a: 1 } });
 // @ts-expect-error: a try may give null
 export const grant: Promise<Grant> = connect().tryLock("a");
 """

@@ -29,7 +29,7 @@ def fixture_run(commands, cell):
 def test_require_and_import_give_the_same_classes(run):
     run("""const [required, imported] = [require("holdfast"), await import("holdfast")];
         assert(!require("node:util").types.isModuleNamespaceObject(required));
-        for (const name of ["connect", "HoldfastError", "Session"]) {
+        for (const name of ["connect", "HoldfastError", "Session", "keys", "publish", "register"]) {
           assert(imported[name] && imported[name] === required[name]);
         }""")
 
@@ -209,11 +209,11 @@ def test_the_package_defines_the_disposal_symbol_where_node_lacks_it(commands):
     "const fake: Omit<Grant, Extract<keyof Grant, string>> = {};",
     """declare global { interface SymbolConstructor { readonly asyncDispose: unique symbol } }
        const all: { [Symbol.asyncDispose](): PromiseLike<void> }[] =
-         [{} as Grant, connect(), connect().observe("a")];"""],
+         [{} as Grant, connect(), connect().observe("a"), keys(connect()).observe("a")];"""],
     ids=["without", "with"])
 def test_the_types_compile_with_and_without_the_disposal_symbol(commands, use):
     folder = commands("node")[0][1].parent
-    (folder / "use.ts").write_text("""import { connect, Grant } from "holdfast";
+    (folder / "use.ts").write_text("""import { connect, keys, Grant } from "holdfast";
         declare global { interface AbortSignal {} }
         async () => { for await (const leader of connect().observe("a")) leader?.value.length; };
         """ + use, encoding="utf-8")

@@ -2,7 +2,7 @@
 // rejection or an uncaught exception ends the process with an error.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Session, connect, lead } from "holdfast";
+import { Session, connect, keys, lead, publish, register } from "holdfast";
 
 const ENDPOINTS = process.env.HOLDFAST_ENDPOINTS;
 const LOCK_OPTIONS = ["ttlMs", "timeoutMs", "minHoldMs", "maxHoldMs", "capacity", "permits",
@@ -27,13 +27,33 @@ async function withClient(config) {
   await other.describe(name(), { signal: AbortSignal.timeout(100) }).finally(() => other.close());
 }
 
+/** Returns a function for each place where the value can be passed to the methods of `store`. */
+function keyCallsWith(value, store) {
+  const withOptions = (key, options) => [
+    () => store.get(key, options),
+    () => store.list(key, options),
+    () => store.observe(key, options).next(),
+    () => store.put(key, "value", options),
+    () => store.delete(key, options),
+    () => store.commit({ delete: [key] }, options),
+  ];
+  const txns = [value, { if: value }, { put: value }, { delete: value },
+    { if: { [name()]: value } }, { put: { [name()]: value } }];
+  return [
+    ...withOptions(value), ...withOptions(name(), value), ...withOptions(name(), { signal: value }),
+    () => store.put(name(), value),
+    ...txns.map((txn) => () => store.commit(txn)),
+  ];
+}
+
 /** Returns a function for each place in the API where the value can be passed. */
-function callsWith(value, session) {
+function callsWith(value, session, held) {
   const withOptions = (options) => [
     () => release(client.lock(name(), options)),
     () => client.withLock(name(), options, () => {}),
     () => release(client.campaign(name(), "value", options)),
     () => lead(client, name(), "value", options, () => {}),
+    () => register(client, name(), "value", options, () => {}),
   ];
   const reads = (...given) => [
     () => client.describe(...given),
@@ -50,6 +70,17 @@ function callsWith(value, session) {
     () => lead(client, value, "value", () => {}),
     () => lead(client, name(), value, () => {}),
     () => lead(client, name(), "value", {}, value),
+    () => register(value, name(), "value", () => {}),
+    () => register(client, value, "value", () => {}),
+    () => register(client, name(), value, () => {}),
+    () => register(client, name(), "value", {}, value),
+    () => keys(value),
+    ...keyCallsWith(value, keys(client)), ...keyCallsWith(value, keys(held)),
+    () => publish(value, name(), "value"),
+    () => publish(held, value, "value"),
+    () => publish(held, name(), value),
+    () => publish(held, name(), "value", value),
+    () => publish(held, name(), "value", { signal: value }),
     ...withOptions(value),
     ...LOCK_OPTIONS.flatMap((key) => withOptions({ [key]: value })),
     ...reads(value), ...reads(name(), value), ...reads(name(), { signal: value }),
@@ -70,8 +101,8 @@ async function main() {
   const held = await client.lock("odd/held", { ttlMs: 600000 });
   for (const value of VALUES) {
     // Alone, a change is sent at once. Among many others, it joins a batch.
-    for (const call of callsWith(value, session)) await attempt(call).catch(() => {});
-    await Promise.allSettled(callsWith(value, session).map(attempt));
+    for (const call of callsWith(value, session, held)) await attempt(call).catch(() => {});
+    await Promise.allSettled(callsWith(value, session, held).map(attempt));
   }
 
   await assert.rejects(client.lock(42n), TypeError);

@@ -1,0 +1,159 @@
+// Sends transactions: a client's in a pooled session, and a grant's in the grant's own session.
+"use strict";
+
+const { scoped } = require("./abort.js");
+const { OPEN_WITHIN_MS } = require("./cell.js");
+const { HoldfastError, hasCode, unavailable } = require("./errors.js");
+const { DEFAULT_TTL_MS } = require("./options.js");
+const { AsyncSemaphore } = require("./semaphore.js");
+const { Txn } = require("./txn.js");
+
+const POOLED_TERMS = { ttlMs: DEFAULT_TTL_MS, minHoldMs: 0 };
+
+/**
+ * @typedef {import("./txn.js").Operations} Operations
+ * @typedef {Map<string, bigint>} Revisions The new revision of each key that was put.
+ */
+
+/**
+ * @param {import("./answer.js").Answer} answer
+ * @returns {Revisions}
+ */
+function revisionsIn({ error, succeeded, results = [] }) {
+  if (error) throw error;
+  if (!succeeded) {
+    const message = "a key doesn't have the required revision";
+    throw new HoldfastError({ code: "conflict", message });
+  }
+  return new Map(results.flatMap(
+    (result) => (typeof result === "boolean" ? [] : [[result.key, BigInt(result.revision)]])));
+}
+
+/** The writes of a client. */
+class PooledWriter {
+  /** @param {import("./client.js").Client} client */
+  constructor(client) {
+    this._client = client;
+  }
+
+  /**
+   * Never retries in another session, which could apply the transaction twice.
+   * @param {Operations} operations
+   * @param {AbortSignal | undefined} signal
+   * @returns {Promise<Revisions>}
+   */
+  commit(operations, signal) {
+    const txn = new Txn(operations);
+    const { _cell: cell, _pool: pool, _closing: closing } = this._client;
+    return scoped([signal, closing], async (scope) => {
+      scope.throwIfAborted();
+      if (txn.size === 0) return new Map();
+      const session = await this._takeLiveSession(scope);
+      // Retry beyond the lease's deadline: a session often survives an outage, with its response.
+      const answer = await scoped(
+        [scope], (limited) => session.commit(txn.body(), limited), cell.within(OPEN_WITHIN_MS),
+      ).finally(() => {
+        if (session.lease.isAlive()) pool.keepIdle(session);
+        else pool.discard(session);
+      });
+      if (hasCode(answer.error, "leaseNotFound")) {
+        throw unavailable(answer.error, "the write's session has ended, so its outcome is unknown");
+      }
+      return revisionsIn(answer);
+    });
+  }
+
+  /** @param {import("./abort.js").Scope} signal */
+  async _takeLiveSession(signal) {
+    const pool = this._client._pool;
+    for (;;) {
+      const session = await pool.take(POOLED_TERMS, signal);
+      if (session.lease.isAlive()) return session;
+      pool.discard(session);
+    }
+  }
+}
+
+/**
+ * The writes of a grant. They use its session, one at a time, so that the higher seq of the next
+ * write or of the release keeps an abandoned write from taking effect later.
+ */
+class GuardedWriter {
+  /** @param {import("./grant.js").Grant} grant */
+  static of(grant) {
+    grant._writer = grant._writer || new GuardedWriter(grant);
+    return grant._writer;
+  }
+
+  /** @param {import("./grant.js").Grant} grant */
+  constructor(grant) {
+    this._grant = grant;
+    this._turn = new AsyncSemaphore(1);
+    /** @type {Set<string>} the keys that end with the grant's lease */
+    this._published = new Set();
+    /** True once a published key may exist, so that a release must close the session. */
+    this.hasPublished = false;
+  }
+
+  /**
+   * @param {Operations} operations
+   * @param {AbortSignal | undefined} signal
+   */
+  commit(operations, signal) {
+    const txn = new Txn(operations, this._grant._holds);
+    return this._inTurn(signal, (scope) => this._send(txn, scope));
+  }
+
+  /**
+   * @param {string} key
+   * @param {string | Uint8Array} value
+   * @param {AbortSignal | undefined} signal
+   */
+  publish(key, value, signal) {
+    const txn = new Txn({ puts: [[key, value]] }, this._grant._holds);
+    return this._inTurn(signal, (scope) => {
+      const isNew = !this._published.has(key);
+      this._published.add(key);
+      this.hasPublished = true;
+      return this._send(txn, scope).catch((error) => {
+        // After any failure but a rejection, the key may exist, and so it counts as published.
+        if (isNew && !scope.aborted) this._published.delete(key);
+        throw error;
+      });
+    });
+  }
+
+  /**
+   * Waits for the grant's earlier writes. `write` must take its seq synchronously: after a release,
+   * the session may belong to another grant, whose request a higher seq would cancel.
+   * @param {AbortSignal | undefined} signal
+   * @param {(scope: import("./abort.js").Scope) => Promise<Revisions>} write
+   * @returns {Promise<Revisions>}
+   */
+  _inTurn(signal, write) {
+    return scoped([this._grant.signal, signal], (scope) => this._turn.run(scope, () => {
+      this._throwUnlessHeld();
+      scope.throwIfAborted();
+      return write(scope);
+    }));
+  }
+
+  /**
+   * @param {Txn} txn
+   * @param {import("./abort.js").Scope} signal
+   */
+  async _send(txn, signal) {
+    const session = this._grant._session;
+    const body = txn.body((key) => (this._published.has(key) ? session.lease.number : undefined));
+    const answer = await session.commit(body, signal);
+    // The response lists the session's locks, so a false guard has ended the grant by now.
+    if (!answer.succeeded) this._throwUnlessHeld();
+    return revisionsIn(answer);
+  }
+
+  _throwUnlessHeld() {
+    if (!this._grant.held) throw this._grant.signal.reason;
+  }
+}
+
+module.exports = { GuardedWriter, PooledWriter };

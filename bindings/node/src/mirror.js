@@ -1,0 +1,215 @@
+// Reads single keys, and keeps a copy of the keys under a prefix.
+"use strict";
+
+const { Buffer } = require("node:buffer");
+const { sleep } = require("./abort.js");
+const { hasCode } = require("./errors.js");
+const { LONGEST_PAUSE_MS, checkPage } = require("./observer.js");
+const { pauseMs } = require("./pace.js");
+
+/**
+ * @typedef {import("../index").KeyValue} KeyValue
+ * @typedef {import("./answer.js").Answer} Answer
+ * @typedef {import("./answer.js").Item} Item
+ * @typedef {(fields: import("./observer.js").ReadFields) => Promise<Answer>} Read
+ */
+
+/**
+ * Returns an immutable key, because successive states of an observer share their unchanged keys.
+ * A Uint8Array can't be frozen, so each read of `valueBytes` makes a copy.
+ * @param {string} key
+ * @param {Pick<Item, "value" | "valueBase64" | "revision">} item a key, or the event of its put
+ * @returns {KeyValue}
+ */
+function keyValue(key, { value = "", valueBase64, revision }) {
+  const base64 = typeof value === "string" ? valueBase64 : value.base64;
+  const bytes = () => (base64 ? Buffer.from(base64, "base64") : Buffer.from(value));
+  return Object.freeze({
+    key,
+    value: base64 ? bytes().toString() : String(value),
+    get valueBytes() {
+      return bytes();
+    },
+    revision: BigInt(revision),
+  });
+}
+
+/**
+ * @param {Read} read
+ * @param {string} key
+ */
+async function getKey(read, key) {
+  const answer = await read({
+    path: `/v1/key?name=${encodeURIComponent(key)}`,
+    check: (got) => (got.error || got.key === key
+      ? undefined : new Error("the response doesn't describe the requested key")),
+  });
+  if (hasCode(answer.error, "notFound")) return null;
+  if (answer.error) throw answer.error;
+  return keyValue(key, Object(answer));
+}
+
+/**
+ * Compares by code points, which is the cell's order of UTF-8 bytes. The operator < compares UTF-16
+ * code units, and so puts U+10000 before U+FFFF.
+ * @param {string} name
+ * @param {string} other
+ */
+function isBefore(name, other) {
+  let at = 0;
+  while (at < name.length && name[at] === other[at]) at += 1;
+  return (name.codePointAt(at) ?? -1) < (other.codePointAt(at) ?? -1);
+}
+
+/**
+ * Each operation of a transaction has its own revision, and a page of events can end between two of
+ * them. The copy is therefore consistent only at a revision that a node has reported as its newest.
+ * It is at such a revision whenever load() or follow() has resolved.
+ */
+class Mirror {
+  /**
+   * @param {string} prefix
+   * @param {Read} read
+   * @param {import("./abort.js").Parent[]} signals those that cancel `read`
+   */
+  constructor(prefix, read, signals) {
+    /** @type {KeyValue[]} sorted by name */
+    this.keys = [];
+    this._prefix = prefix;
+    this._read = read;
+    this._signals = signals;
+    /** `keys` reflects all events up to this revision. */
+    this._cursor = 0n;
+  }
+
+  /** Replaces the copy. */
+  async load() {
+    for (let compactions = 0; ; compactions++) {
+      try {
+        return await this._list();
+      } catch (error) {
+        if (!hasCode(error, "compacted")) throw error;
+      }
+      await sleep(pauseMs(compactions, LONGEST_PAUSE_MS), this._signals);
+    }
+  }
+
+  /**
+   * Waits for events, and brings the copy up to date.
+   * @param {number} waitMs
+   * @returns {Promise<boolean>} true if it has received events, even if only those of locks
+   */
+  async follow(waitMs) {
+    try {
+      return await this._poll(waitMs);
+    } catch (error) {
+      if (!hasCode(error, "compacted")) throw error;
+    }
+    await this.load();
+    return false;
+  }
+
+  /** The pages show different moments, so it replays the events between the first and the last. */
+  async _list() {
+    await this._checkPrefix();
+    let page = await this._listKeys("");
+    [this.keys, this._cursor] = [[], page.revision];
+    for (;;) {
+      for (const item of page.items) this.keys.push(keyValue(item.key, item));
+      if (!page.more) break;
+      const after = page.items[page.items.length - 1].key;
+      page = await this._listKeys(`&after=${encodeURIComponent(after)}`);
+    }
+    await this._catchUp(page.revision);
+  }
+
+  /** @param {number} waitMs */
+  async _poll(waitMs) {
+    const page = await this._listEvents(this._cursor, waitMs);
+    // After the cursor 0 of an empty cell, a node omits compacted events without an error.
+    if (this._cursor === 0n && page.revision > 0n) {
+      await this.load();
+    } else {
+      this._apply(page.items, page.revision);
+      // Stop at a fixed revision, because under constant writes `more` might never become false.
+      if (page.more) await this._catchUp((await this._listKeys("&limit=1")).revision);
+    }
+    return page.items.length > 0;
+  }
+
+  /** @param {bigint} revision */
+  async _catchUp(revision) {
+    while (this._cursor < revision) {
+      const page = await this._listEvents(this._cursor + 1n);
+      this._apply(page.items, page.revision < revision ? page.revision : revision);
+    }
+  }
+
+  /**
+   * @param {Item[]} events
+   * @param {bigint} upto later events are ignored
+   */
+  _apply(events, upto) {
+    for (const event of events) {
+      const { type, name, revision } = event;
+      if (BigInt(revision) > upto) break;
+      if (type !== "put" && type !== "delete") continue; // locks have events under the same prefix
+      const at = this._positionOf(name);
+      const replaced = this.keys[at]?.key === name ? 1 : 0;
+      if (type === "put") this.keys.splice(at, replaced, keyValue(name, event));
+      else this.keys.splice(at, replaced);
+    }
+    this._cursor = upto;
+  }
+
+  /**
+   * Returns the index of the first key that isn't before the name.
+   * @param {string} name
+   */
+  _positionOf(name) {
+    let [low, high] = [0, this.keys.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (isBefore(this.keys[middle].key, name)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Fails if the prefix is invalid or unreadable. Listings and polls would just be empty. */
+  async _checkPrefix() {
+    const prefix = this._prefix;
+    await getKey(this._read, prefix === "" || prefix.endsWith("/") ? `${prefix}*` : prefix);
+  }
+
+  /** @param {string} query */
+  _listKeys(query) {
+    return this._page("keys", query, "revision", this._cursor);
+  }
+
+  /**
+   * @param {bigint} least the revision that the page must reach
+   * @param {number} [waitMs]
+   */
+  _listEvents(least, waitMs) {
+    return this._page("events", `&after=${this._cursor}`, "upto", least, waitMs);
+  }
+
+  /**
+   * @param {string} route
+   * @param {string} query
+   * @param {"revision" | "upto"} field has the page's revision
+   * @param {bigint} least a page from before this revision counts as no response
+   * @param {number} [waitMs]
+   */
+  async _page(route, query, field, least, waitMs) {
+    const path = `/v1/${route}?prefix=${encodeURIComponent(this._prefix)}${query}`;
+    const { error, items = [], more, [field]: revision = "" } =
+      await this._read({ path, waitMs, check: checkPage(field, least) });
+    if (error) throw error;
+    if (items.length === 0) await this._checkPrefix(); // the caller may have lost its right
+    return { items, more, revision: BigInt(revision) };
+  }
+}
+
+module.exports = { Mirror, getKey };

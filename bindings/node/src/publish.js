@@ -1,0 +1,41 @@
+// publish() and register(): keys that end with a grant.
+"use strict";
+
+const { GuardedWriter } = require("./commit.js");
+const { invalid } = require("./errors.js");
+const { Grant } = require("./grant.js");
+const { checkArguments, serveTerms, warnAtEnd } = require("./lead.js");
+const { signalIn } = require("./options.js");
+const { readPut } = require("./txn.js");
+
+/** @typedef {import("./lead.js").Work} Work */
+
+/** @type {typeof import("../index").publish} */
+async function publish(grant, key, value, options = {}) {
+  if (!(grant instanceof Grant)) throw invalid("publish() needs a grant from this package");
+  await GuardedWriter.of(grant).publish(key, value, signalIn(options));
+}
+
+/**
+ * @param {import("../index").Client} client
+ * @param {string} key
+ * @param {string} value
+ * @param {import("../index").CampaignOptions | Work} [options]
+ * @param {Work} [work]
+ * @returns {Promise<void>}
+ */
+async function register(client, key, value, options = {}, work) {
+  if (typeof options === "function" && !work) return register(client, key, value, {}, options);
+  return warnAtEnd(client, key, options, async (warn) => {
+    const checked = checkArguments("register(client, key, value, { signal }, work)", options, work);
+    // Check the value now. Otherwise a standby would fail only when it has to take over.
+    if (typeof value !== "string") throw invalid("the value of register() must be a string");
+    readPut(key, value);
+    return serveTerms(client, key, "", checked.options, async (grant, signal) => {
+      await publish(grant, key, value, { signal });
+      if (grant.held && !signal.aborted) await checked.work(grant, signal);
+    }, warn);
+  });
+}
+
+module.exports = { publish, register };
