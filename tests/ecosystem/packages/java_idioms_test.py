@@ -1,4 +1,4 @@
-"""The Java client's withLockAsync, DistributedLock and LeaderObserver. The cases share one JVM."""
+"""The Java client's withLockAsync, DistributedLock, observers and keys, in one shared JVM."""
 
 import re
 

@@ -10,10 +10,15 @@ import holdfast.Config;
 import holdfast.DistributedLock;
 import holdfast.Grant;
 import holdfast.HoldfastException;
+import holdfast.KeyValue;
+import holdfast.Keys;
+import holdfast.KeysObserver;
 import holdfast.Leader;
 import holdfast.LeaderObserver;
+import holdfast.LeaderWork;
 import holdfast.LockLostException;
 import holdfast.LockOptions;
+import holdfast.Txn;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
@@ -635,6 +640,133 @@ final class JavaIdioms {
       leader.valueBytes()[0] = 0;
       expect(client.leader(name), Optional.of(leader));
     }
+  }
+
+  // -- keys ---------------------------------------------------------------------------------------
+
+  public void invalidKeysAndValuesWriteNothing() throws Exception {
+    Keys keys = client.keys();
+    String unpaired = String.valueOf(Character.MIN_SURROGATE);
+    for (Action invalid : List.<Action>of(() -> keys.put(name, unpaired),
+        () -> keys.put(name + unpaired, ""), () -> keys.get(unpaired), () -> keys.list(unpaired),
+        () -> keys.observe(unpaired).next(), () -> keys.get("a".repeat(10_000)),
+        () -> keys.commit(new Txn().ifRevision(name, -1).put(name, "")),
+        () -> keys.commit(new Txn().put(name, "").delete(name)),
+        () -> client.register(name, unpaired, Grant::held))) {
+      expect("invalidArgument", thrown(HoldfastException.class, invalid).code);
+    }
+    for (Action withNull : List.<Action>of(() -> keys.put(name, (String) null),
+        () -> keys.put(name, (byte[]) null), () -> keys.put(null, ""), () -> keys.get(null),
+        () -> keys.list(null), () -> keys.observe(null), () -> keys.delete(null),
+        () -> keys.commit(null), () -> client.register(name, null, Grant::held),
+        () -> client.register(name, "", null))) {
+      thrown(NullPointerException.class, withNull);
+    }
+    expect(List.of(), keys.list(name));
+  }
+
+  public void laterConditionsOnTheSameKeyKeepEarlierOnes() throws Exception {
+    long revision = client.keys().put(name, "a");
+    var txn = new Txn().ifRevision(name, 0).ifRevision(name, revision).put(name, "b");
+    expect("conflict", thrown(HoldfastException.class, () -> client.keys().commit(txn)).code);
+  }
+
+  public void callersCannotModifyTheLibrarysCopies() throws Exception {
+    byte[] bytes = {'a'};
+    var txn = new Txn().put(name, bytes);
+    bytes[0] = 'b';
+    client.keys().commit(txn);
+    try (KeysObserver observer = client.keys().observe(name)) {
+      List<KeyValue> first = observer.next();
+      first.get(0).valueBytes()[0] = 'c';
+      thrown(UnsupportedOperationException.class, first::clear);
+      client.keys().put(name + "2", "d");
+      expect(List.of("a", "d"), observer.next().stream().map(KeyValue::value).toList());
+      expect(1, first.size());
+    }
+  }
+
+  public void keysAreInTheCellsOrderAndNotInThatOfStrings() throws Exception {
+    List<String> names = List.of(name, name + Character.toString(0xff21),
+        name + Character.toString(0x1f600), name + Character.toString(0x1f601));
+    for (String each : names) {
+      client.keys().put(each, "");
+    }
+    expect(names, client.keys().list(name).stream().map(KeyValue::key).toList());
+  }
+
+  public void anInterruptedThreadStartsNoWrite() throws Exception {
+    try (Grant grant = client.lock(name, OPTIONS)) {
+      Thread.currentThread().interrupt();
+      thrown(InterruptedException.class, () -> grant.keys().put(name, "a"));
+      grant.keys().commit(new Txn().ifRevision(name, 0));
+    }
+  }
+
+  public void interruptsAtAnyMomentNeverShowPartOfTransactions() throws Exception {
+    try (KeysObserver observer = client.keys().observe(name)) {
+      for (int round = 0; round < 10; round++) {
+        String value = round + "x".repeat(40_000); // a page of events ends within a transaction
+        var txn = new Txn();
+        List.of("abcdefghijk".split("")).forEach(letter -> txn.put(name + letter, value));
+        long revision = 0;
+        for (int i = 0; i < 3; i++) {
+          revision = client.keys().commit(txn).get(name + "k");
+        }
+        var waiter = new Task<>(observer::next);
+        LockSupport.parkNanos(MILLISECONDS.toNanos(5L * round));
+        waiter.thread.interrupt();
+        List<KeyValue> keys;
+        try {
+          keys = get(waiter);
+        } catch (ExecutionException failed) {
+          expect(InterruptedException.class, failed.getCause().getClass());
+          keys = get(new Task<>(observer::next));
+        }
+        expect(revision, keys.get(10).revision());
+      }
+    }
+  }
+
+  public void grantsFromEverySourceWriteOnlyUntilTheirRelease() throws Exception {
+    var grants = new CopyOnWriteArrayList<Grant>();
+    LeaderWork publish = grant -> {
+      expect(Optional.empty(), grant.keys().get(name));
+      grant.publish(name, new byte[] {'a'});
+      expect("a", RIVAL.keys().get(name).orElseThrow().value());
+      grants.add(grant);
+    };
+    lock.lock();
+    publish.run(lock.grant());
+    lock.unlock();
+    try (Grant grant = get(client.lockAsync(name, OPTIONS.shared().withNames(name + "2")))) {
+      publish.run(grant);
+    }
+    try (Grant grant = client.tryLock(name, Duration.ZERO, OPTIONS.withCapacity(2)).orElseThrow()) {
+      publish.run(grant);
+    }
+    client.lead(name, "", OPTIONS, publish);
+    expect(4, grants.size());
+    for (Grant grant : grants) {
+      String message = thrown(LockLostException.class, () -> grant.publish(name, "")).getMessage();
+      expect("lost lock \"" + name + "\": its grant has been released", message);
+    }
+  }
+
+  public void closingTheObserverOrTheClientEndsCallsOfKeys() throws Exception {
+    final Grant grant = client.lock(name, OPTIONS);
+    KeysObserver first = client.keys().observe(name);
+    KeysObserver second = grant.keys().observe(name);
+    for (var observer : List.of(first, second)) {
+      expect(List.of(), observer.next());
+      var waiter = new Task<>(observer::next);
+      awaitBlocked(waiter);
+      (observer == first ? first : (AutoCloseable) client).close();
+      expect("closed", failure(HoldfastException.class, waiter).code);
+    }
+    expect("closed", thrown(HoldfastException.class, () -> client.keys().put(name, "")).code);
+    expect("closed", thrown(HoldfastException.class, () -> grant.keys().get(name)).code);
+    thrown(LockLostException.class, () -> grant.keys().put(name, ""));
   }
 
   // -- helpers ------------------------------------------------------------------------------------
