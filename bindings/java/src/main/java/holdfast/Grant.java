@@ -82,12 +82,15 @@ public final class Grant implements AutoCloseable {
   /**
    * Sets a key that the cell deletes when this grant is released or its lease expires. It is
    * guarded like the writes of {@link #keys}, and those keep the key attached to the grant.
+   * With {@link LockOptions#withMinHold}, the key stays for as long as the lock does.
    */
   public void publish(String key, String value) throws HoldfastException, InterruptedException {
     writer.publish(key, new Txn().put(key, value));
   }
 
-  /** Like {@link #publish(String, String)}, for a binary value. */
+  /**
+   * Like {@link #publish(String, String)}, for a binary value.
+   */
   public void publish(String key, byte[] value) throws HoldfastException, InterruptedException {
     writer.publish(key, new Txn().put(key, value));
   }

@@ -30,7 +30,9 @@ public final class KeyValue {
     return value.clone();
   }
 
-  /** Identifies the key's last change, for {@link Txn#ifRevision}. It is never 0 or reused. */
+  /**
+   * Identifies the key's last change, for {@link Txn#ifRevision}. It is never 0 or reused.
+   */
   public long revision() {
     return revision;
   }

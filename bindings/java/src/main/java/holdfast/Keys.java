@@ -60,17 +60,23 @@ public final class Keys {
     return new KeysObserver(cell, clientScope, Objects.requireNonNull(prefix, "prefix"));
   }
 
-  /** Sets the key, and returns its new revision. It fails as {@link #commit} does. */
+  /**
+   * Sets the key, and returns its new revision. It fails as {@link #commit} does.
+   */
   public long put(String key, String value) throws HoldfastException, InterruptedException {
     return commit(new Txn().put(key, value)).get(key);
   }
 
-  /** Like {@link #put(String, String)}, for a binary value. */
+  /**
+   * Like {@link #put(String, String)}, for a binary value.
+   */
   public long put(String key, byte[] value) throws HoldfastException, InterruptedException {
     return commit(new Txn().put(key, value)).get(key);
   }
 
-  /** Deletes the key, if it exists. It fails as {@link #commit} does. */
+  /**
+   * Deletes the key, if it exists. It fails as {@link #commit} does.
+   */
   public void delete(String key) throws HoldfastException, InterruptedException {
     commit(new Txn().delete(key));
   }

@@ -13,7 +13,9 @@ import java.util.concurrent.locks.ReentrantLock;
  */
 public final class KeysObserver implements AutoCloseable {
   /** What the mirror needs next. An interrupt leaves it unchanged, so that next() can resume. */
-  private enum Step { LOAD, POLL, CATCH_UP }
+  private enum Step {
+    LOAD, POLL, CATCH_UP
+  }
 
   private final String prefix;
   private final ObserverReads reads;
