@@ -276,7 +276,8 @@ export function keys(source: Client | Grant): Keys;
 
 /**
  * Sets a key that the cell deletes when the grant is released or its lease expires. It is guarded
- * like the writes of `keys(grant)`, whose later puts keep the key attached to the grant.
+ * like the writes of `keys(grant)`, whose later puts keep the key attached to the grant. With
+ * `minHoldMs`, the key remains for as long as the lock does.
  */
 export function publish(
   grant: Grant, key: string, value: string | Uint8Array, options?: ReadOptions): Promise<void>;

@@ -14,24 +14,32 @@ const { pauseMs } = require("./pace.js");
  * @typedef {(fields: import("./observer.js").ReadFields) => Promise<Answer>} Read
  */
 
+/** @type {WeakMap<object, string>} the base64 of each key whose value is not UTF-8 */
+const binaryValues = new WeakMap();
+
+// A Uint8Array can't be frozen, so each access makes a copy. All keys share this getter, because a
+// closure for each would take several times the memory.
+const VALUE_BYTES = {
+  enumerable: true,
+  /** @this {KeyValue} */
+  get() {
+    const base64 = binaryValues.get(this);
+    return base64 ? Buffer.from(base64, "base64") : Buffer.from(this.value);
+  },
+};
+
 /**
  * Returns an immutable key, because successive states of an observer share their unchanged keys.
- * A Uint8Array can't be frozen, so each read of `valueBytes` makes a copy.
  * @param {string} key
  * @param {Pick<Item, "value" | "valueBase64" | "revision">} item a key, or the event of its put
  * @returns {KeyValue}
  */
 function keyValue(key, { value = "", valueBase64, revision }) {
   const base64 = typeof value === "string" ? valueBase64 : value.base64;
-  const bytes = () => (base64 ? Buffer.from(base64, "base64") : Buffer.from(value));
-  return Object.freeze({
-    key,
-    value: base64 ? bytes().toString() : String(value),
-    get valueBytes() {
-      return bytes();
-    },
-    revision: BigInt(revision),
-  });
+  const text = base64 ? Buffer.from(base64, "base64").toString() : value;
+  const found = Object({ key, value: text, revision: BigInt(revision) });
+  if (base64) binaryValues.set(found, base64);
+  return Object.freeze(Object.defineProperty(found, "valueBytes", VALUE_BYTES));
 }
 
 /**

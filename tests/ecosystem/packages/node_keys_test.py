@@ -218,12 +218,20 @@ def test_a_release_rejects_pending_writes_with_the_signals_reason_and_sends_no_m
         assert(!paths.some((path) => path.endsWith("/txn")) && next.held);""")
 
 
-def test_a_published_key_ends_with_a_grant_whose_minimum_hold_continues(check):
-    check("""const grant = await client.lock("minimum", { minHoldMs: 600000 });
-        await publish(grant, "minimum", "");
+def test_only_a_publish_that_may_have_taken_effect_makes_later_puts_ephemeral(check):
+    """The node rejects the first publish, whose body the hook has emptied."""
+    check("""const grant = await client.lock("doubtful"), stop = new AbortController();
+        const usual = hook, onTxn = (act) => {
+          hook = (path, proceed, request) => (path.endsWith("/txn") ? act(request) : proceed());
+        };
+        onTxn((request) => http.ClientRequest.prototype.end.call(request, "{}"));
+        await assert.rejects(publish(grant, "doubtful/rejected", ""), { code: "invalidArgument" });
+        onTxn(() => stop.abort());
+        await assert.rejects(publish(grant, "doubtful/abandoned", "", { signal: stop.signal }));
+        hook = usual;
+        await keys(grant).commit({ put: { "doubtful/rejected": "", "doubtful/abandoned": "" } });
         await grant.release();
-        assert.equal(await store.get("minimum"), null);
-        assert.equal(await client.tryLock("minimum"), null);""")
+        assert.deepEqual(names(await store.list("doubtful/")), ["doubtful/rejected"]);""")
 
 
 def test_register_reports_a_wrong_argument_before_it_campaigns(check):
