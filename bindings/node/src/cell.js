@@ -132,7 +132,7 @@ class Cell {
    * @param {Scope} signal
    */
   async read(request, signal) {
-    const answer = await this.ask({ ...request, isElectionRead: true }, signal);
+    const answer = await this.ask({ ...request, isSessionless: true }, signal);
     // A missing key is a result too, so it must not come from another cell.
     const isResult = !answer.error || (request.isAboutKeys && hasCode(answer.error, "notFound"));
     if (answer.cell && isResult) await this.confirm(answer.cell, signal);

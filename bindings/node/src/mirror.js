@@ -14,17 +14,13 @@ const { pauseMs } = require("./pace.js");
  * @typedef {(fields: import("./observer.js").ReadFields) => Promise<Answer>} Read
  */
 
-/** @type {WeakMap<object, string>} the base64 of each key whose value is not UTF-8 */
-const binaryValues = new WeakMap();
-
 // A Uint8Array can't be frozen, so each access makes a copy. All keys share this getter, because a
 // closure for each would take several times the memory.
 const VALUE_BYTES = {
   enumerable: true,
-  /** @this {KeyValue} */
+  /** @this {KeyValue & {_base64?: string}} only a value that is not UTF-8 has `_base64` */
   get() {
-    const base64 = binaryValues.get(this);
-    return base64 ? Buffer.from(base64, "base64") : Buffer.from(this.value);
+    return this._base64 ? Buffer.from(this._base64, "base64") : Buffer.from(this.value);
   },
 };
 
@@ -38,7 +34,7 @@ function keyValue(key, { value = "", valueBase64, revision }) {
   const base64 = typeof value === "string" ? valueBase64 : value.base64;
   const text = base64 ? Buffer.from(base64, "base64").toString() : value;
   const found = Object({ key, value: text, revision: BigInt(revision) });
-  if (base64) binaryValues.set(found, base64);
+  if (base64) Object.defineProperty(found, "_base64", { value: base64 });
   return Object.freeze(Object.defineProperty(found, "valueBytes", VALUE_BYTES));
 }
 

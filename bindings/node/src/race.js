@@ -35,7 +35,7 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  *   acquire or close a session. Other clients may be waiting for them, so they don't back off until
  *   its deadline.
  * @property {boolean} [takesAnyCell] the responding node's cell isn't checked
- * @property {boolean} [isElectionRead] it has no session, so its response's cell ID is checked, and
+ * @property {boolean} [isSessionless] it has no session, so its response's cell ID is checked, and
  *   stored in `cell`. Cancelling it closes its connections.
  * @property {boolean} [isAboutKeys] its body or its response may be large, so no attempt starts
  *   during a transfer. A transaction follows the leader hint, but can't be batched.
@@ -106,7 +106,7 @@ class Race {
       const { sent = Infinity, isHinted = false } = this._latest || {};
       const isLate = now() > sent + this._waitMs + SHORTEST_PATIENCE_MS;
       if (isHinted || (isLate && this._router.answeredAt <= sent)) this._reportOverdue();
-      if (this._request.isElectionRead) for (const attempt of this._underWay) attempt.hangUp();
+      if (this._request.isSessionless) for (const attempt of this._underWay) attempt.hangUp();
       this._awaitsLateAnswer = true;
       this._end();
       this._reject(signal.reason);
@@ -247,9 +247,9 @@ class Race {
    * @param {import("./connections.js").Response} response
    */
   async _onResponse(attempt, response) {
-    const [{ method, takesAnyCell, isElectionRead }, { checkId }] = [this._request, this._router];
+    const [{ method, takesAnyCell, isSessionless }, { checkId }] = [this._request, this._router];
     const answer = readAnswer(method, response, takesAnyCell ? undefined : checkId);
-    if (isElectionRead && !this._isOver) {
+    if (isSessionless && !this._isOver) {
       answer.cell = response.cell || await this._askForCell(attempt.target);
       const foreign = answer.cell && checkId(answer.cell);
       if (foreign) throw foreign;

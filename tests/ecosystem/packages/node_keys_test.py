@@ -9,7 +9,7 @@ cell = cell_fixture(nodes=1, scope="module")
 
 # `paths` lists the requests. Each is sent only when `hook(path, proceed, request)` calls proceed().
 PRELUDE = """const { keys, publish, register } = require("holdfast"), http = require("node:http");
-    const { setTimeout: sleep } = require("node:timers/promises"), { once } = require("node:events");
+    const sleep = require("node:timers/promises").setTimeout, { once } = require("node:events");
     const warnings = [], logger = (line) => warnings.push(line);
     const client = connect({ endpoints: CELL, logger }), store = keys(client);
     const names = (all) => all.map(({ key }) => key);
@@ -237,7 +237,7 @@ def test_only_a_publish_that_may_have_taken_effect_makes_later_puts_ephemeral(ch
 def test_register_reports_a_wrong_argument_before_it_campaigns(check):
     check("""const wrong = [["\\uD800", {}], [7, {}], ["x".repeat(65537), {}], ["", 5000]];
         for (const [value, options] of wrong) {
-          const error = await register(client, "early", value, options, assert.fail).catch((e) => e);
+          const error = await register(client, "early", value, options, assert.fail).catch(Object);
           assert.match(error.message, /value/);
           assert(warnings.pop().endsWith(`won't campaign again: ${error.message}`));
         }
