@@ -106,7 +106,7 @@ final class Race {
     long usualMs = isRetry ? Pace.jitter(attemptTimeoutMs)
         : Pace.firstAttemptTimeoutMs(request.ttlMs, router.hint.target() != null);
     long patienceMs = attempt.isHinted ? router.hint.patienceMs(usualMs) : usualMs;
-    beginAfter(attempt.request.waitMs + patienceMs);
+    beginAfter(attempt.request.waitMs + Pace.uploadMs(request) + patienceMs);
     attempt.answer.whenComplete((answer, error) -> {
       underWay.remove(attempt);
       if (error != null) {
