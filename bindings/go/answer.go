@@ -14,7 +14,8 @@ const foreignSessionPrefix = "the session belongs to cell "
 
 type fields = map[string]any
 
-// change is the body of an acquire, release or cancel request, which has a sequence number.
+// change is the body of a request with a sequence number: an acquire, release, cancel or
+// transaction.
 type change struct {
 	Seq    int64         `json:"seq"`
 	Locks  []lockRequest `json:"locks,omitempty"`
@@ -24,6 +25,9 @@ type change struct {
 	Value  any           `json:"value,omitempty"`
 	Lock   string        `json:"lock,omitempty"`
 	Token  uint64        `json:"token,string,omitempty"`
+
+	Compare [][]any `json:"compare,omitempty"`
+	Then    [][]any `json:"then,omitempty"`
 }
 
 type lockRequest struct {
@@ -50,7 +54,7 @@ type holder struct {
 
 // answer is a parsed response. It has the fields of all responses that this package reads.
 type answer struct {
-	Session        string
+	Session, Lease string
 	ValidForMs     int64
 	Granted, Holds []hold
 	HoldCount      int
@@ -71,6 +75,7 @@ type answer struct {
 	sent    time.Duration // when the attempt that received this response was sent
 	origin  string        // the ID of the responding node's cell, or empty if that is unknown
 	foreign error         // set in a batch's result that comes from another cell
+	keys    *keysAnswer   // set if the request is about keys
 
 	namedLeader string // the address in the Holdfast-Leader header, which only a follower sends
 	isHinted    bool   // it came from the leader hint instead of the preferred address
@@ -98,7 +103,12 @@ var finalCodes = map[string]int{
 // wrongCell is the result of checking the response's Holdfast-Cell header.
 func readAnswer(r request, status int, body []byte, wrongCell error) (*answer, error) {
 	got := &answer{}
-	err := json.Unmarshal(body, got)
+	var into any = got
+	if r.isAboutKeys {
+		got.keys = &keysAnswer{answer: got}
+		into = got.keys
+	}
+	err := json.Unmarshal(body, into)
 	if r.path == batchPath && len(got.Results) > 0 {
 		// Mark the results that come from another cell. If the whole batch failed instead, the
 		// renewer would conclude that this address doesn't accept batches.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -64,7 +65,12 @@ type request struct {
 	// frees is set for the requests that release locks, cancel an acquire or close a session. Other
 	// clients may be waiting for them, so they don't back off until that lease's deadline.
 	frees *lease
+	// onFailure, if set, receives the error of each failed attempt, in the caller's goroutine.
+	onFailure func(error)
+	// receiving, if set, becomes true whenever a part of the response's body arrives.
+	receiving *atomic.Bool
 
+	isAboutKeys     bool // the response is a keysAnswer, and may be large
 	acceptsAnyCell  bool // the Holdfast-Cell header isn't checked
 	needsOrigin     bool // without that header, ask the address for its cell ID
 	cancelsAttempts bool // all attempts are cancelled when the request returns
@@ -72,7 +78,9 @@ type request struct {
 
 func (r request) opensSession() bool { return r.unused != nil }
 
-func (r request) followsHint() bool { return r.session != "" || r.opensSession() }
+func (r request) isTxn() bool { return r.isAboutKeys && r.method == http.MethodPost }
+
+func (r request) followsHint() bool { return r.session != "" || r.opensSession() || r.isTxn() }
 
 // isPoll reports whether this is an observer's or a queued acquire's poll for a change.
 func (r request) isPoll() bool { return r.wait > 0 && r.session == "" }
@@ -250,17 +258,30 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 
 // askOrGiveUp is like askInTurn, but fails after giveUpAfter, and returns a rejection as an error.
 func (c *cell) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
-	patient, cancel := withTimeout(ctx, giveUpAfter)
-	defer cancel()
 	r.givesUp = true
-	got, err := c.askInTurn(patient, r)
-	switch {
-	case err != nil && ctx.Err() == nil && patient.Err() != nil:
-		return nil, c.unreachable(ErrUnavailable)
-	case err != nil:
-		return nil, err
-	case got.Error != nil:
+	got, err := c.withinLimit(ctx, func(ctx context.Context) (*answer, error) {
+		return c.askInTurn(ctx, r)
+	})
+	if err == nil && got.Error != nil {
 		return nil, got.Error
 	}
-	return got, nil
+	return got, err
+}
+
+// askWithinLimit is like ask, but fails after giveUpAfter.
+func (c *cell) askWithinLimit(ctx context.Context, r request) (*answer, error) {
+	return c.withinLimit(ctx, func(ctx context.Context) (*answer, error) { return c.ask(ctx, ctx, r) })
+}
+
+// withinLimit cancels ask after giveUpAfter, and then returns ErrUnavailable.
+func (c *cell) withinLimit(
+	ctx context.Context, ask func(context.Context) (*answer, error),
+) (*answer, error) {
+	patient, cancel := withTimeout(ctx, giveUpAfter)
+	defer cancel()
+	got, err := ask(patient)
+	if err != nil && ctx.Err() == nil && patient.Err() != nil {
+		return nil, c.unreachable(ErrUnavailable)
+	}
+	return got, err
 }

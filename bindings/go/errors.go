@@ -12,6 +12,8 @@ var (
 	ErrLocked = errors.New("holdfast: the lock is taken")
 	// ErrLost means that a lock or a session was lost before it was released.
 	ErrLost = errors.New("holdfast: the lock was lost")
+	// ErrConflict means that a key didn't have the revision that a transaction required.
+	ErrConflict = errors.New("holdfast: a key doesn't have the required revision")
 	// ErrUnavailable means that the cell didn't respond, or that the endpoints lead to two cells.
 	ErrUnavailable = errors.New("holdfast: the cell is unavailable")
 	// ErrClosed means that the client or the session is closed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,8 +17,13 @@ type Grant struct {
 	cancel  context.CancelFunc
 	caller  context.Context // the context passed to Lock, used only for its values
 
-	release  sync.Once
-	released error
+	// published has the lease's number for each key of Publish. It is nil before the first call.
+	// Writes use it during their turn in the session.
+	published map[string]string
+
+	release    sync.Once
+	released   error
+	isReleased atomic.Bool // Release was called before any loss
 }
 
 func newGrant(
@@ -96,7 +102,9 @@ func (g *Grant) Release() error {
 func (g *Grant) giveBack() error {
 	c, s := g.client, g.session
 	lost := s.lease.detach()
+	g.isReleased.Store(lost == nil)
 	g.cancel()
+	g.awaitWrites()
 	if !c.takeHeld(s) {
 		return s.lease.err()
 	}
@@ -114,9 +122,10 @@ func (g *Grant) sendRelease() error {
 	ctx, cancel := withTimeout(c.cell.ctx, closeWithin)
 	defer cancel()
 	var err error
-	if s.lease.minHold > 0 {
-		// A release request would free the lock before its minimum hold time, so close the lease
-		// instead. Closing doesn't report a lost lock, so renew first to detect that.
+	if s.lease.minHold > 0 || g.published != nil {
+		// A release request would free the lock before its minimum hold time, and leave published
+		// keys behind, so close the lease instead. Closing doesn't report a lost lock, so renew
+		// first to detect that.
 		r := s.lease.freeingRequest("/renew", fields{})
 		r.check = checkRenewal
 		_, err = s.lease.post(ctx, r)

@@ -31,6 +31,7 @@ type lease struct {
 	terms
 	cell       *cell
 	id         string
+	number     string          // the lease's own ID, which a put needs for an ephemeral key
 	files      *tls.Config     // the TLS configuration from before the lease was opened
 	forOneHold bool            // the lease ends if one of its locks is force-released
 	ctx        context.Context // cancelled when the lease ends
@@ -53,7 +54,7 @@ func openLease(ctx context.Context, c *cell, t terms, adopt func(*lease)) (*leas
 	files := c.pool.credentials.current()
 	start := func(got *answer) *lease {
 		l := &lease{terms: t, cell: c, id: got.Session, files: files, forOneHold: adopt != nil,
-			tokens: map[uint64]bool{}}
+			number: got.Lease, tokens: map[uint64]bool{}}
 		l.ctx, l.cancel = context.WithCancel(c.ctx)
 		l.extend(got)
 		c.renewer.add(l)

@@ -70,7 +70,7 @@ func describeRisk(locks []string) string {
 	return "locks " + strings.Join(quoted, ", ") + more + " are at risk: "
 }
 
-func (l *logger) unanswered(election, causes string) {
+func (l *logger) unanswered(name, causes string) {
 	why := ""
 	if causes != "" {
 		why = ": " + causes
@@ -78,7 +78,7 @@ func (l *logger) unanswered(election, causes string) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	l.enqueue(fmt.Sprintf("the observer of %q has had no response for %.0f s%s",
-		election, giveUpAfter.Seconds(), why))
+		name, giveUpAfter.Seconds(), why))
 }
 
 func (l *logger) election(name, what string, cause error) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"time"
 )
 
 const (
@@ -145,19 +144,25 @@ func (o *observer) report(ctx context.Context) error {
 	return nil
 }
 
-// ask retries a read until the client's own cell responds. It returns a rejection as an error.
 func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
+	return o.client.askAsObserver(ctx, o.name, o.hasReported, r)
+}
+
+// askAsObserver retries a read until the client's own cell responds. It returns a rejection as an
+// error.
+func (c *Client) askAsObserver(
+	ctx context.Context, name string, hasReported bool, r request,
+) (*answer, error) {
 	r.needsOrigin, r.cancelsAttempts = true, true
 	// Before the first report, a TLS error suggests misconfiguration. Later it counts as an outage.
-	r.givesUp = !o.hasReported
-	c := o.client.cell
-	defer time.AfterFunc(giveUpAfter, func() { c.log.unanswered(o.name, c.describeOutage()) }).Stop()
-	got, err := c.ask(ctx, o.client.ctx, r)
+	r.givesUp = !hasReported
+	defer afterFunc(giveUpAfter, func() { c.cell.log.unanswered(name, c.cell.describeOutage()) }).Stop()
+	got, err := c.cell.ask(ctx, c.ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if got.Error != nil {
 		return nil, got.Error
 	}
-	return got, c.confirmOrigin(ctx, got)
+	return got, c.cell.confirmOrigin(ctx, got)
 }

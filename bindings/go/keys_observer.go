@@ -1,0 +1,119 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Observe calls onChange with what [Keys.List] returns, even if that is empty, and again after
+// changes. It may skip a state, but never the last one, and it never shows part of a transaction or
+// goes back to an earlier state. Each call gets a new slice, which onChange may keep or modify.
+//
+// Observe blocks, and calls onChange in the caller's goroutine. It treats an outage as
+// [Client.Observe] does, and returns the same errors, or the first error of onChange. It also
+// returns [ErrUnavailable] if for 30 s only other cells respond, as they do after a restore.
+func (k *Keys) Observe(ctx context.Context, prefix string, onChange func([]KeyValue) error) error {
+	if onChange == nil {
+		return &Error{"invalidArgument", "Observe needs a function to call"}
+	}
+	o := &keysObserver{client: k.client, prefix: prefix, onChange: onChange}
+	return k.read(ctx, prefix, o.run)
+}
+
+// keysObserver is the state of one call of Keys.Observe.
+type keysObserver struct {
+	client   *Client
+	prefix   string
+	onChange func([]KeyValue) error
+
+	hasReported bool
+	last        fingerprint
+}
+
+func (o *keysObserver) run(ctx context.Context) error {
+	d := &o.client.cell.descriptors
+	defer d.enter(&d.waiters, o)()
+	m := &mirror{prefix: o.prefix, ask: o.ask}
+	err := m.load(ctx)
+	for err == nil {
+		if err = o.report(m.keys); err == nil {
+			err = m.follow(ctx, d.nextWait(ctx, o, longestWait))
+		}
+	}
+	return err
+}
+
+// report calls onChange if the keys differ from those last reported.
+func (o *keysObserver) report(keys []KeyValue) error {
+	state := fingerprintOf(keys)
+	if o.hasReported && state == o.last {
+		return nil
+	}
+	o.hasReported, o.last = true, state
+	return o.onChange(append([]KeyValue{}, keys...))
+}
+
+// fingerprint tells the states of a prefix apart. A later state that differs either has a key with
+// a newer revision, or has only lost keys.
+type fingerprint struct {
+	count          int
+	newestRevision uint64
+}
+
+func fingerprintOf(keys []KeyValue) fingerprint {
+	state := fingerprint{count: len(keys)}
+	for i := range keys {
+		if keys[i].Revision > state.newestRevision {
+			state.newestRevision = keys[i].Revision
+		}
+	}
+	return state
+}
+
+// ask retries a read until the client's own cell responds, or other cells have replaced it.
+func (o *keysObserver) ask(ctx context.Context, r request) (*answer, error) {
+	untilReplaced, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	others := &otherCells{giveUp: giveUp}
+	defer others.reset()
+	r.onFailure = others.noteFailure
+	got, err := o.client.askAsObserver(untilReplaced, o.prefix, o.hasReported, r)
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		return nil, because(ErrUnavailable, others.latest)
+	}
+	return got, err
+}
+
+// otherCells calls giveUp once other cells, and only those, have been responding for giveUpAfter.
+type otherCells struct {
+	giveUp       func()
+	isResponding bool
+	since        time.Duration
+	latest       error // the latest response's error, which has the IDs of both cells
+	timer        funcTimer
+}
+
+func (o *otherCells) noteFailure(err error) {
+	var fromNode *Error
+	switch {
+	case isForeign(err):
+		if o.latest = err; !o.isResponding {
+			o.isResponding, o.since = true, now()
+		}
+		// The timer starts only when the backoff may delay the next response beyond the limit. One
+		// stray response at the start of an outage therefore doesn't stop the observer.
+		if left := o.since + giveUpAfter - now(); left <= longestDelay && o.timer == nil {
+			o.timer = afterFunc(left, o.giveUp)
+		}
+	case errors.As(err, &fromNode): // the client's own cell still exists, but may have no leader
+		o.reset()
+	}
+}
+
+func (o *otherCells) reset() {
+	if o.timer != nil {
+		o.timer.Stop()
+	}
+	o.isResponding, o.timer = false, nil
+}

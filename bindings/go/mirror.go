@@ -1,0 +1,183 @@
+package holdfast
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"sort"
+	"strings"
+	"time"
+)
+
+// mirror is a copy of the keys under a prefix.
+//
+// Each operation of a transaction has its own revision, and a page of events can end between two of
+// them. The copy is therefore consistent only at a revision that a node has reported as its newest,
+// which is where load and follow stop.
+type mirror struct {
+	prefix string
+	ask    asker
+	keys   []KeyValue // sorted by name
+	cursor uint64     // keys reflects all events up to this revision
+}
+
+// load replaces the copy. It starts over if the events that it needs have been compacted.
+func (m *mirror) load(ctx context.Context) error {
+	for {
+		began := now()
+		if err := m.loadOnce(ctx); !hasCode(err, "compacted") {
+			return err
+		}
+		sleep(ctx, began+attemptTimeout(defaultTTL)-now())
+	}
+}
+
+// loadOnce lists the keys. The pages show different moments, so it then replays the events from the
+// first page's revision to the last one's.
+func (m *mirror) loadOnce(ctx context.Context) error {
+	if err := m.checkPrefix(ctx); err != nil {
+		return err
+	}
+	m.keys = []KeyValue{}
+	for after := ""; ; {
+		page, err := m.page(ctx, m.keysAfter(after))
+		if err != nil {
+			return err
+		}
+		if after == "" {
+			m.cursor = page.Revision
+		}
+		for _, key := range page.Items {
+			m.keys, after = append(m.keys, KeyValue{key.Key, key.value(), key.Revision}), key.Key
+		}
+		if !page.More {
+			return m.catchUp(ctx, page.Revision)
+		}
+	}
+}
+
+// follow waits for events, and brings the copy up to date.
+func (m *mirror) follow(ctx context.Context, wait time.Duration) error {
+	began := now()
+	err := m.followEvents(ctx, wait)
+	if !hasCode(err, "compacted") {
+		return err
+	}
+	sleep(ctx, began+attemptTimeout(defaultTTL)-now())
+	return m.load(ctx)
+}
+
+func (m *mirror) followEvents(ctx context.Context, wait time.Duration) error {
+	poll := m.eventsUpTo(m.cursor)
+	poll.wait = wait
+	page, err := m.page(ctx, poll)
+	if err != nil {
+		return err
+	}
+	if len(page.Items) == 0 {
+		sleep(ctx, page.sent+shortWait-now()) // don't spin if a proxy responds without waiting
+	}
+	if m.cursor == 0 { // a poll from a new cell's cursor omits compacted events without an error
+		return m.load(ctx)
+	}
+	m.apply(page.Items, page.Upto)
+	switch {
+	case page.More:
+		newest, err := m.page(ctx, keysRead(cursorPath, hasItems))
+		if err != nil {
+			return err
+		}
+		return m.catchUp(ctx, newest.Revision)
+	case len(page.Items) == 0:
+		return m.checkPrefix(ctx)
+	}
+	return nil
+}
+
+// catchUp replays the events up to exactly this revision. It then checks the prefix, because the
+// pages would have hidden keys and events if the caller had lost its right in the meantime.
+func (m *mirror) catchUp(ctx context.Context, revision uint64) error {
+	for m.cursor < revision {
+		page, err := m.page(ctx, m.eventsUpTo(m.cursor+1))
+		if err != nil {
+			return err
+		}
+		if page.Upto < revision {
+			m.apply(page.Items, page.Upto)
+		} else {
+			m.apply(page.Items, revision)
+		}
+	}
+	return m.checkPrefix(ctx)
+}
+
+// checkPrefix fails if the prefix is invalid, or if the caller may not read it. Listings and polls
+// would just be empty.
+func (m *mirror) checkPrefix(ctx context.Context) error {
+	name := m.prefix
+	if name == "" || strings.HasSuffix(name, "/") {
+		name += "*" // a key's name can't be empty, or end in a slash
+	}
+	_, err := getKey(ctx, m.ask, name)
+	return err
+}
+
+// apply applies the events up to the revision, which becomes the cursor.
+func (m *mirror) apply(events []pageItem, revision uint64) {
+	changes := map[string]*KeyValue{}
+	for _, event := range events {
+		if event.Revision > revision {
+			break
+		}
+		switch event.Type { // locks have events under the same prefix
+		case "put":
+			changes[event.Name] = &KeyValue{event.Name, event.value(), event.Revision}
+		case "delete":
+			changes[event.Name] = nil
+		}
+	}
+	if m.cursor = revision; len(changes) > 0 {
+		m.keys = merged(m.keys, changes)
+	}
+}
+
+// merged returns the sorted keys with the changes, in which nil means a deletion. It copies the
+// keys once, however many changes there are.
+func merged(keys []KeyValue, changes map[string]*KeyValue) []KeyValue {
+	result := make([]KeyValue, 0, len(keys)+len(changes))
+	for _, name := range sortedKeys(changes) {
+		before := sort.Search(len(keys), func(i int) bool { return keys[i].Key >= name })
+		result, keys = append(result, keys[:before]...), keys[before:]
+		if len(keys) > 0 && keys[0].Key == name {
+			keys = keys[1:]
+		}
+		if changed := changes[name]; changed != nil {
+			result = append(result, *changed)
+		}
+	}
+	return append(result, keys...)
+}
+
+func (m *mirror) keysAfter(name string) request {
+	return keysRead(
+		fmt.Sprintf("/v1/keys?prefix=%s&after=%s", url.QueryEscape(m.prefix), url.QueryEscape(name)),
+		hasItems)
+}
+
+// eventsUpTo returns a request for the events after the cursor, whose page must cover at least
+// this revision.
+func (m *mirror) eventsUpTo(least uint64) request {
+	return keysRead(fmt.Sprintf("/v1/events?prefix=%s&after=%d", url.QueryEscape(m.prefix), m.cursor),
+		func(page *keysAnswer) bool { return hasItems(page) && page.Upto >= least })
+}
+
+func hasItems(page *keysAnswer) bool { return page.Items != nil }
+
+func (m *mirror) page(ctx context.Context, r request) (*keysAnswer, error) {
+	r.cancelsAttempts = true // another copy of this page would slow down the next one
+	got, err := m.ask(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return got.keys, nil
+}

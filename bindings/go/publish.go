@@ -1,0 +1,51 @@
+package holdfast
+
+import "context"
+
+// Publish sets a key that the cell deletes when this grant is released or its lease expires. The
+// write is guarded like those of [Grant.Keys], whose later puts keep the key ephemeral. A put by
+// anybody else makes it permanent.
+func (g *Grant) Publish(ctx context.Context, key, value string) error {
+	t := putOf(key, value)
+	if err := g.beginWrite(ctx, t); err != nil {
+		return err
+	}
+	defer g.endWrite()
+	if g.published == nil {
+		g.published = map[string]string{}
+	}
+	_, wasPublished := g.published[key]
+	g.published[key] = g.session.lease.number
+	_, err := g.sendGuarded(ctx, t)
+	// After any failure but a rejection, the key may exist, and so it counts as published.
+	if _, isRejected := err.(*Error); isRejected && !wasPublished {
+		delete(g.published, key)
+	}
+	return err
+}
+
+// Register announces this process under key while work runs, and again after a loss or an outage.
+// It is [Client.Lead] for the election named key, with [Grant.Publish] before each call of work,
+// and it stops, logs and fails as Lead does. A second process with the same key waits for the
+// first.
+func (c *Client) Register(ctx context.Context, key, value string,
+	work func(context.Context, *Grant) error, opts ...Option) error {
+	// Check first, or a standby would learn of its mistake only when it is needed.
+	err := putOf(key, value).check(nil)
+	if work == nil {
+		err = &Error{"invalidArgument", "Register needs a function to run"}
+	}
+	if err != nil {
+		c.reportEnd(key, err.Error())
+		return err
+	}
+	return c.Lead(ctx, key, "", func(ctx context.Context, g *Grant) error {
+		if err := g.Publish(ctx, key, value); err != nil {
+			return err
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return work(ctx, g)
+	}, opts...)
+}
