@@ -210,7 +210,7 @@ func (b *batcher) exchange(to target, full *batch) []outcome {
 
 // finalOutcomes decodes a response in one pass, if all its results are final and from the client's
 // own cell. It returns nil for any other, whose results must be read separately, so that a
-// malformed one fails only its own change. Changes have no request.check that it would have to run.
+// malformed one fails only its own change.
 func finalOutcomes(whole response, members []member) []outcome {
 	type result struct {
 		Status int
@@ -225,10 +225,9 @@ func finalOutcomes(whole response, members []member) []outcome {
 	for i, m := range members {
 		got := &body.Results[i].Body
 		if !got.isFinal(m.race.request, body.Results[i].Status) ||
-			checkOrigin(got.Error, whole.wrongCell) != nil {
+			checkOrigin(got.Error, whole.wrongCell) != nil || got.complete(m.race.request, whole) != nil {
 			return nil
 		}
-		got.sent, got.origin, got.namedLeader = whole.sent, whole.origin, whole.namedLeader
 		outcomes[i] = outcome{attempt: m.attempt, answer: got}
 	}
 	return outcomes
