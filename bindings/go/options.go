@@ -11,7 +11,8 @@ const (
 	longestMaxHold = 365 * 24 * time.Hour
 )
 
-// An Option configures a call of [Client.Lock], [Client.TryLock] or [Client.Campaign].
+// An Option configures a call of [Client.Lock], [Client.TryLock], [Client.Campaign], [Client.Lead]
+// or [Client.Register].
 type Option func(*options)
 
 type options struct {

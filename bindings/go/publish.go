@@ -4,7 +4,7 @@ import "context"
 
 // Publish sets a key that the cell deletes when this grant is released or its lease expires. The
 // write is guarded like those of [Grant.Keys], whose later puts keep the key ephemeral. A put by
-// anybody else makes it permanent.
+// anybody else makes it permanent. With [WithMinHold], the key stays for as long as the lock does.
 func (g *Grant) Publish(ctx context.Context, key, value string) error {
 	t := putOf(key, value)
 	if err := g.beginWrite(ctx, t); err != nil {

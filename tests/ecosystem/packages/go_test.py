@@ -24,6 +24,21 @@ def test_the_cases_that_are_written_in_go_pass(commands, cell):
                       NODE=cell.nodes[1].address, UNRELATED_NODE=unrelated.endpoints)
 
 
+def test_keys_pass_their_cases_in_go_under_the_race_detector(commands, cell):
+    folder = commands("go")[0][0].parent
+    files = [shutil.copy(installed.DRIVERS / name, folder)
+             for name in ("go_client_test.go", "go_keys_test.go")]
+    said = installed.run("go", "test", "-v", "-race", "-vet=off", "-parallel=4", "-run=^TestKeys",
+                         *files, cwd=folder, NODE=cell.nodes[1].address, CGO_ENABLED="1")
+    assert "--- PASS: TestKeys" in said, said
+
+
+def test_an_observer_of_keys_gives_up_only_if_other_cells_keep_responding(tmp_path):
+    package = installed.copy_package("go", tmp_path)
+    shutil.copy(installed.DRIVERS / "go_other_cells_test.go", package)
+    assert "--- PASS: Test" in installed.run("go", "test", "-v", "-vet=off", cwd=package)
+
+
 def test_the_batcher_waits_for_callers_but_not_for_ever(tmp_path):
     package = installed.copy_package("go", tmp_path)
     shutil.copy(installed.DRIVERS / "go_batcher_test.go", package)
@@ -42,11 +57,11 @@ def test_go_test_needs_no_cell_unless_the_examples_are_selected(tmp_path):
     assert "PASS" in said and "Example" not in said, said
 
 
-def test_the_election_examples_of_the_readme_compile(commands):
+def test_the_election_and_keys_examples_of_the_readme_compile(commands):
     folder = commands("go")[0][0].parent
-    _, lead, observe = pages.blocks_of("bindings/go/README.md", "go")
+    _, lead, observe, keys = pages.blocks_of("bindings/go/README.md", "go")
     campaign = ("func scheduleNextJob(context.Context, uint64) {}\n"
                 "func lead(ctx context.Context, c *holdfast.Client) error {\n"
                 + lead + "return err\n}\n")
-    (folder / "readme.go").write_text(IMPORTS + campaign + observe, encoding="utf-8")
+    (folder / "readme.go").write_text(IMPORTS + campaign + observe + keys, encoding="utf-8")
     installed.run("go", "build", "readme.go", cwd=folder)
