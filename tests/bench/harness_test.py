@@ -22,6 +22,7 @@ from crowds import Helpers, judge, restarts
 from election_crowds import FREEZE, KILL, Terms, Times, through_fault
 from fault_trials import misses_target, summarize
 from holdfast_service import HoldfastService
+from keys import Moment, largest_lag_s, measure_observer
 from own_network import connections_opened, own_network
 from peer_service import PeerService
 from report import Result, as_json, figure, table
@@ -206,6 +207,25 @@ def test_candidates_report_their_losses_and_recover(language, compiler, fault, l
     assert 0 < outcome.recovery_s < math.inf if lost else outcome.recovery_s == 0
 
 
+def test_a_put_that_an_observer_skips_arrives_with_the_next_state():
+    puts = [Moment(5, 10), Moment(6, 11), Moment(9, 15)]
+    assert largest_lag_s(puts, [Moment(4, 9), Moment(6, 13), Moment(9, 16)]) == 3
+
+
+@pytest.mark.parametrize("language, compiler", [("go", "go"), ("node", "node"), ("java", "javac")])
+def test_observers_report_their_states_and_their_heap(language, compiler, tmp_path):
+    if not shutil.which(compiler):
+        pytest.skip(f"{compiler} is not installed")
+    service = HoldfastService(tmp_path, seconds=0)
+    try:
+        service.start()
+        figures = measure_observer(service.client(language, "keys"), service.client_environment(),
+                                   service.cell.nodes[1].address, 0.1, 0.2, keys=150)
+    finally:
+        service.stop()
+    assert figures["lag_ms"] > 0 and figures["changes_s"] > 0
+
+
 def test_a_limited_process_gets_only_its_share_and_runs_again_afterwards():
     with subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy:
         try:
@@ -291,6 +311,7 @@ def test_a_client_gets_its_own_builds_package_and_the_leader_last(tmp_path, monk
         (source / "build" / part).symlink_to(Build.own().directory / part)
     service = HoldfastService(tmp_path, 1, Build(source / "build", "other"))
     assert [service.lacks(ROW[name]) for name in ("node-64", "go-64")] == ["", "go client"]
+    assert service.lacks(ROW["node-observer-lag"]) == "keys in its node client"
     try:
         service.start()
         cell = service.cell

@@ -13,7 +13,8 @@ import time
 
 from builds import Build, CellOfBuild, binary, folder_in_memory, leader_last
 from cell import wait_for
-from languages import WARM_UP_S, SteppedClient, client_command, has_client, warm_up
+from keys import CHANGES_PER_S, OBSERVED_KEYS, measure_observer
+from languages import WARM_UP_S, SteppedClient, client_command, has_client, has_keys, warm_up
 from rows import FLEET, Row
 from timing import command_ms
 
@@ -24,6 +25,7 @@ LEASES_OF_A_MILLION, LOCKS_OF_EACH = 10_000, 100
 HTTP_CLIENTS = 64
 BACKGROUND_CLIENTS = 16  # who load the cell while its leader goes
 CAUGHT_UP_SLOTS = 100
+OBSERVED_LOADS = 6  # a leak takes this many times --seconds to show
 
 
 class HoldfastService:
@@ -35,7 +37,7 @@ class HoldfastService:
         self.cell = None
         self.setting = ""  # see Row
         self.cleanup = contextlib.ExitStack()
-        self.filled = None  # the leases and the locks of each
+        self.filled = None  # the leases and the locks of each, or the keys
         self.load = None
         self.shared = {}  # the runs that the rows of a group have made
 
@@ -48,6 +50,8 @@ class HoldfastService:
             return row.needs
         if row.language and not has_client(self.build, row.language):
             return f"{row.language} client"
+        if row.uses_keys and not has_keys(self.build, row.language):
+            return f"keys in its {row.language} client"
         return ""
 
     def start(self, args=(), setting=""):
@@ -130,6 +134,22 @@ class HoldfastService:
             language, lambda: json.loads(self.run(*command, env=self.client_environment())))
         if not figures["pairs_s"]:
             raise RuntimeError("no pair was completed")
+        return [figures[figure]]
+
+    def client_puts(self, _: int, language: str, mode: str, workers: int,
+                    figure: str) -> list[float]:
+        command = *self.client(language, "keys"), mode, workers, WARM_UP_S[language], self.seconds
+        return [self.once(
+            mode, lambda: json.loads(self.run(*command, env=self.client_environment())))[figure]]
+
+    def busy_observer(self, _: int, language: str, figure: str) -> list[float]:
+        self.filled = (OBSERVED_KEYS,)
+        figures = self.once(language, lambda: measure_observer(
+            self.client(language, "keys"), self.client_environment(),
+            self.cell.nodes[self.cell.wait_leader()].address, WARM_UP_S[language],
+            OBSERVED_LOADS * self.seconds))
+        if figures["changes_s"] < 0.95 * CHANGES_PER_S:
+            raise RuntimeError(f"the cell took only {figures['changes_s']:.0f} changes a second")
         return [figures[figure]]
 
     def run_true(self, _):
@@ -302,8 +322,8 @@ class HoldfastService:
     def client_environment(self) -> dict[str, str]:
         return self.environment() | {"HOLDFAST_ENDPOINTS": leader_last(self.cell)}
 
-    def client(self, language: str) -> list[str]:
-        return client_command(self.build, language, self.directory.with_name("clients"))
+    def client(self, language: str, kind: str = "pairs") -> list[str]:
+        return client_command(self.build, language, self.directory.with_name("clients"), kind)
 
     def probe(self, name, *args):
         return [float(self.run(sys.executable, "-B", PYTHON_PROBES, name, leader_last(self.cell),

@@ -29,12 +29,18 @@ HERE = pathlib.Path(__file__).resolve().parent
 # The clients that use HTTP, and a file of each, below bindings/, that older commits lack.
 HTTP_CLIENTS = {"go": "go/client.go", "node": "node/src/client.js",
                 "java": "java/src/main/java/holdfast/Client.java"}
+KEYS_APIS = {"go": "go/keys.go", "node": "node/src/keys.js",
+             "java": "java/src/main/java/holdfast/Keys.java"}
 WARM_UP_S = {"go": 1, "python": 1, "node": 3, "java": 15}  # the last two compile while they run
 PATIENCE_S = 60
 
 
 def has_client(build: Build, language: str) -> bool:
     return language == "python" or (build.source / "bindings" / HTTP_CLIENTS[language]).exists()
+
+
+def has_keys(build: Build, language: str) -> bool:
+    return (build.source / "bindings" / KEYS_APIS[language]).exists()
 
 
 def program(name: str) -> str:
@@ -48,7 +54,7 @@ def client_command(build: Build, language: str, directory: pathlib.Path,
                    kind: str = "pairs") -> list[str]:
     """Builds the program below the directory. It needs `build.environment()` to run.
 
-    The other kind is "leaders", which election_crowds.py describes.
+    The other kinds are "leaders", which election_crowds.py describes, and "keys", in keys.py.
     """
     if language == "python":
         return [sys.executable, "-B", str(HERE / "python_pairs.py")]
@@ -62,7 +68,8 @@ def client_command(build: Build, language: str, directory: pathlib.Path,
         return [str(folder / f"go_{kind}")]
     if language == "node":
         shutil.copytree(package, folder / "node_modules/holdfast")
-        return [program("node"), str(shutil.copy(HERE / f"node_{kind}.mjs", folder))]
+        flags = ["--expose-gc"] if kind == "keys" else []
+        return [program("node"), *flags, str(shutil.copy(HERE / f"node_{kind}.mjs", folder))]
     main = f"Java{kind.title()}"
     subprocess.run([program("javac"), "-encoding", "UTF-8", "-d", folder, HERE / f"{main}.java",
                     *package.glob("src/main/java/holdfast/*.java")], check=True)

@@ -25,6 +25,7 @@ class Row:
     language: str = ""  # of its client in languages.py; the method gets it before the arguments
     setting: str = ""  # of both sides. "secured": mTLS and rules; "tmpfs": data in memory
     needs: str = ""  # a flag that the daemon of an older commit may lack
+    uses_keys: bool = False  # which the client of an older commit may lack
     group: str = ""  # neighbours of one group share a run, or a filled cell
     # How the peers are: the workload of tests/bench/peers/peers, and what it is called there.
     etcd: str = ""
@@ -108,6 +109,36 @@ def _client(language: str, workers: int, times_before: float = 0) -> list[Row]:
             *(_percentiles(name, title, workers, **how) if language == "go" else ())]
 
 
+def _puts(name: str, what: str, mode: str, workers: int, etcd: str) -> list[Row]:
+    """The rate, p50 and p99 of a mode of go_keys.go, from one run."""
+    how = {"method": "client_puts", "language": "go", "uses_keys": True, "group": name,
+           "etcd": etcd}
+    return [Row(name, what, "1/s", arguments=(mode, workers, "puts_s"), metric="puts_s", **how),
+            *(Row(f"{name}-{share}", f"{what}: {share}", "ms", metric=f"{share}_ms",
+                  arguments=(mode, workers, f"{share}_ms"), is_noisy=share == "p99", **how)
+              for share in ("p50", "p99"))]
+
+
+def _guarded_puts(workers: int) -> list[Row]:
+    return _puts(f"go-put-{workers}", f"Go, {workers} at once: guarded puts", "guarded", workers,
+                 f"guarded-{workers}")
+
+
+def _observed_puts() -> list[Row]:
+    """Without the rate, which only shows the pauses between the puts."""
+    return _puts("go-observe", "Go: from a put to its observer", "observed", 1, "observed")[1:]
+
+
+def _busy_observer(language: str) -> list[Row]:
+    name, what = f"{language}-observer", f"{TITLES[language]}, 10 000 keys, 100 changes a second"
+    how = {"method": "busy_observer", "language": language, "uses_keys": True, "group": name,
+           "is_noisy": True, "slow": True}
+    return [Row(f"{name}-lag", f"{what}: largest lag", "ms", arguments=("lag_ms",), at_most=1000,
+                **how),
+            Row(f"{name}-memory", f"{what}: heap growth", "MB", arguments=("growth_mb",), at_most=2,
+                **how)]
+
+
 def _failovers(language: str) -> list[Row]:
     return [Row(f"{language}-failover-{name}",
                 f"{TITLES[language]}: {sign} of the leader to the next acquire", "ms",
@@ -148,6 +179,9 @@ _OPEN = (
     *_client("python", 64),
     *_client("node", 64, times_before=2),
     *_client("java", 64, times_before=2),
+    *_guarded_puts(1),
+    *_guarded_puts(64),
+    *_observed_puts(),
     Row("handoff-100", "handoffs of one lock, 100 waiters", "1/s",
         load=("--workload", "handoff", "--clients", 100, "--connections", 1),
         etcd="handoff-100", zk="handoff-100", metric="handoffs_s", times_etcd=8, times_zk=3),
@@ -184,6 +218,9 @@ _OPEN = (
     *_failovers("go"),
     *_failovers("node"),
     *_failovers("java"),
+    *_busy_observer("go"),
+    *_busy_observer("node"),
+    *_busy_observer("java"),
     Row("transfer", "a leader hands over: the slowest acquire meanwhile", "ms",
         method="transfer", at_most=50, slow=True, samples=5),
     Row("memory-1000000", "resident leader, 10 000 leases with 100 locks", "MB",
