@@ -70,9 +70,9 @@ func TestKeysRejectInvalidArgumentsWithoutARequest(t *testing.T) {
 func TestKeysAcceptATransactionAtEachLimitAndNameTheLimitBeyondIt(t *testing.T) {
 	ctx, c := begin(t), connect(t, node)
 	g := must(c.Lock(ctx, t.Name()))
-	// JSON needs six bytes for each of these, so this is the largest request that is valid.
+	// JSON needs six bytes for each "<", so this makes the largest request that is valid.
 	longest := t.Name() + strings.Repeat("<", 509-len(t.Name()))
-	largest := putsOf(longest, 128, strings.Repeat("\x01", 4096-512))
+	largest := putsOf(longest, 128, strings.Repeat("v", 4096-512))
 	for _, each := range []struct {
 		keys  *holdfast.Keys
 		txn   holdfast.Txn
