@@ -11,8 +11,11 @@ import pytest
 import installed
 import probes
 from cell import Cell
-from driver import Driver
+from driver import LANGUAGES, Driver
+from gateway import Gateway
 from http_api import apis
+from key_store import KeyStore
+from keys_driver import SOURCES, KeysDriver
 
 NUMBERS = itertools.count()
 
@@ -24,7 +27,7 @@ def fixture_commands(tmp_path_factory):
         lambda language: installed.install(language, tmp_path_factory.mktemp(language)))
 
 
-@pytest.fixture(name="language", params=["go", "node", "java"])
+@pytest.fixture(name="language", params=LANGUAGES)
 def fixture_language(request):
     return request.param
 
@@ -84,3 +87,66 @@ def fixture_probe(client, commands):
         assert done.returncode == 0 and len(lines) == len(rows), done.stdout + done.stderr
         return lines, done.stderr
     return probe
+
+
+# -- keys ------------------------------------------------------------------------------------------
+
+@pytest.fixture(scope="session", name="keys_command")
+def fixture_keys_command(commands):
+    return functools.cache(lambda language: installed.beside(
+        commands(language)[0], installed.DRIVERS / SOURCES[language]))
+
+
+@pytest.fixture(name="connect_all")
+def fixture_connect_all(keys_command, stack):
+    """connect_all(endpoints): a ready KeysDriver of each language, for cases that take long.
+    `endpoints` is a string, or a function that is called with each language."""
+    def connect_all(endpoints, env=None, languages=LANGUAGES):
+        clients = [stack.enter_context(KeysDriver(
+            language, keys_command(language),
+            endpoints(language) if callable(endpoints) else endpoints, env))
+            for language in languages]
+        for client in clients:
+            client.call("ready").ok()
+        return clients
+    return connect_all
+
+
+@pytest.fixture(name="connect")
+def fixture_connect(connect_all, language):
+    """connect(endpoints): a ready KeysDriver."""
+    return lambda endpoints, env=None: connect_all(endpoints, env, [language])[0]
+
+
+@pytest.fixture(name="prefix")
+def fixture_prefix():
+    """Of names that no other test uses, with characters that JSON and URLs escape."""
+    return f'{next(NUMBERS)} +&=%41"\\ü/'
+
+
+@pytest.fixture(name="store")
+def fixture_store(cell, prefix):
+    return KeyStore(cell, prefix)
+
+
+@pytest.fixture(name="follower_first")
+def fixture_follower_first(cell):
+    """The cell's endpoints, with the leader last."""
+    return ",".join(api.address for api in reversed(apis(cell)))
+
+
+@pytest.fixture(name="new_gateway")
+def fixture_new_gateway(cell, stack):
+    """new_gateway(): one in front of a follower."""
+    return lambda: stack.enter_context(Gateway(apis(cell)[-1].address, names_cell=True))
+
+
+@pytest.fixture(name="gateway")
+def fixture_gateway(new_gateway):
+    return new_gateway()
+
+
+@pytest.fixture(name="gateways")
+def fixture_gateways(new_gateway):
+    """One for each language."""
+    return {language: new_gateway() for language in LANGUAGES}

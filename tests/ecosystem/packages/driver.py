@@ -22,6 +22,8 @@ import subprocess
 import threading
 
 PATIENCE_S = 90
+# DRIVER_LANGUAGES=go selects one client, even in the keys tests that run all three at once.
+LANGUAGES = os.environ.get("DRIVER_LANGUAGES", "go,node,java").split(",")
 Reply = collections.namedtuple("Reply", "kind text")
 Leader = collections.namedtuple("Leader", "token value text host pid")
 
@@ -45,7 +47,7 @@ class Call:
         return self.driver.future(self.id).result(timeout)
 
     def ok(self):
-        assert self.reply().kind == "ok", self.reply()
+        assert self.reply().kind == "ok", (self.driver, self.reply())
         return self.reply().text
 
     @property
@@ -75,6 +77,8 @@ class Call:
 
 
 class Observation(Call):
+    parse = staticmethod(leader_in)
+
     def __init__(self, driver, number):
         super().__init__(driver, number)
         self._taken = 0
@@ -86,16 +90,20 @@ class Observation(Call):
         """All that it has yielded so far."""
         futures = map(self._state, itertools.count(1))
         arrived = itertools.takewhile(lambda each: each.done(), futures)
-        return [leader_in(each.result().text) for each in arrived]
+        return [self.parse(each.result().text) for each in arrived]
 
     def next(self, timeout=PATIENCE_S):
         """Waits for the first state that next() hasn't returned yet."""
         self._taken += 1
-        state = self._state(self._taken)
+        return self.wait_for_state(self._taken, timeout)
+
+    def wait_for_state(self, number, timeout=PATIENCE_S):
+        state = self._state(number)
         concurrent.futures.wait([state, self.driver.future(self.id)], timeout,
                                 concurrent.futures.FIRST_COMPLETED)
-        assert state.done(), self.reply() if self.is_over else f"nothing after {self.states()}"
-        return leader_in(state.result().text)
+        assert state.done(), (self.driver, self.reply() if self.is_over else
+                              f"nothing after {self.states()[-5:]!r:.2000}")
+        return self.parse(state.result().text)
 
 
 class Driver:

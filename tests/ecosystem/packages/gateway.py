@@ -11,8 +11,10 @@ import http.server
 import json
 import threading
 import time
+import urllib.parse
 
-from cell import own_address
+from cell import own_address, wait_for
+from driver import PATIENCE_S
 
 BATCH = "/v1/renew"
 CHANGES = "/v1/batch"
@@ -55,6 +57,53 @@ def results_in(answer):
 
 def with_results(results):
     return 200, json.dumps({"results": results}).encode()
+
+
+@dataclasses.dataclass
+class Request:
+    path: str
+    body: bytes
+
+    @property
+    def route(self):
+        """The end of the path, without the query."""
+        return self.path.partition("?")[0].rpartition("/")[2]
+
+    @property
+    def query(self):
+        return dict(urllib.parse.parse_qsl(self.path.partition("?")[2], keep_blank_values=True))
+
+    @property
+    def session(self):
+        return self.path.split("/")[3]
+
+    @property
+    def seq(self):
+        return int(json.loads(self.body)["seq"])
+
+    def with_limit(self, limit):
+        """The path of the same read, with a page of at most so many items."""
+        query = {**self.query, "limit": min(limit, int(self.query.get("limit", limit)))}
+        return f"{self.path.partition('?')[0]}?{urllib.parse.urlencode(query)}"
+
+
+class SlowLink:
+    """Responses share its bandwidth."""
+
+    PIECE_BYTES = 4096
+
+    def __init__(self, bytes_per_s):
+        self._bytes_per_s, self._free_at, self._mutex = bytes_per_s, 0, threading.Lock()
+
+    def send(self, data, to):
+        for first in range(0, len(data), self.PIECE_BYTES):
+            piece = data[first:first + self.PIECE_BYTES]
+            with self._mutex:
+                now = time.monotonic()
+                self._free_at = max(self._free_at, now) + len(piece) / self._bytes_per_s
+                delay = self._free_at - now
+            time.sleep(delay)
+            to.write(piece)
 
 
 class Refused(Exception):
@@ -103,22 +152,26 @@ class Gateway(http.server.ThreadingHTTPServer):
     `rule` decides on each change of a POST /v1/batch separately, and `steps` lists each of them.
     `change_rule(changes, forward)`, if it is set, decides in its place for whole requests with
     acquires or releases. `leaders` translates the header Holdfast-Leader, which is dropped if its
-    address isn't a key. `tls` has an SSLContext or None for the clients, and one for the node."""
+    address isn't a key. `tls` has an SSLContext or None for the clients, and one for the node.
+
+    `page_limits` shortens the pages of the routes that are its keys. `link` is None or a SlowLink.
+    """
 
     request_queue_size = 1024
 
     def __init__(self, node, names_cell=False, tls=None):
         super().__init__((own_address(), 0), Handler)
         self.node, self.address = node, "{}:{}".format(*self.server_address)
-        self.rule = lambda step, forward: forward()
+        self.pass_all()
         self.batch_rule = self.change_rule = None
         self.names_cell, self.leaders, self.tls = names_cell, {}, tls
         self.steps, self.paths = [], []
-        self.changes, self.batches = [], []
+        self.changes, self.batches, self.requests = [], [], []
+        self.page_limits, self.link = {}, None
         self.connections = []  # all that it has accepted
         self.last_paths = {}  # by connection
         self.forgotten = set()
-        self.serving = threading.local()  # `connection` is that of the calling rule's request
+        self.serving = threading.local()  # has the calling rule's `request` and `connection`
         self._idle = collections.defaultdict(list)  # connections, by node
         self.closed = threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
@@ -131,6 +184,19 @@ class Gateway(http.server.ThreadingHTTPServer):
     def hang(self, *_):
         """A rule that never answers."""
         self.closed.wait()
+
+    def requests_to(self, route):
+        return [each for each in self.requests if each.route == route]
+
+    def intercept(self, route, rule):
+        """rule(request, forward) decides on the requests of this route, and all others pass."""
+        def decide(_, forward):
+            request = getattr(self.serving, "request", None)  # a batch's changes have none
+            return rule(request, forward) if request and request.route == route else forward()
+        self.rule = decide
+
+    def pass_all(self):
+        self.rule = lambda step, forward: forward()
 
     def forget_connections(self):
         """The open connections go silent, as after a firewall's failover. New ones work."""
@@ -183,6 +249,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.paths.append(self.path)
         self.server.last_paths[self.connection] = self.path
         self.server.serving.connection = self.connection
+        request = self.server.serving.request = Request(self.path, body)
+        limit = self.server.page_limits.get(request.route)
+        path = request.with_limit(limit) if limit else self.path
+        self.server.requests.append(request)
         self.server.changes += changes
         if self.path == CHANGES:
             self.server.batches.append(changes)
@@ -195,7 +265,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         def forward(node=self.server.node, body=body):
             nonlocal cell, leader
             with self.server.connect(node) as to:
-                to.request(self.command, self.path, body, {"Content-Type": "application/json"})
+                to.request(self.command, path, body, {"Content-Type": "application/json"})
                 response = to.getresponse()
                 cell = response.headers["Holdfast-Cell"]
                 leader = self.server.leaders.get(response.headers["Holdfast-Leader"])
@@ -216,12 +286,56 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if leader:
             self.send_header("Holdfast-Leader", leader)
         self.end_headers()
-        self.wfile.write(answer[1])
+        if self.server.link:
+            self.server.link.send(answer[1], self.wfile)
+        else:
+            self.wfile.write(answer[1])
 
     do_GET = do_POST = do_DELETE = answer
 
     def log_message(self, *_):
         pass
+
+
+class Delay:
+    """A rule for Gateway.intercept() that holds requests back until `end()`. With `is_applied`, the
+    node gets them at once, and only their responses are held back. With `is_lost`, the client never
+    gets the responses to the requests that arrived before the end."""
+
+    def __init__(self, is_applied=False, is_lost=False):
+        self._is_applied, self._is_lost = is_applied, is_lost
+        self._has_ended, self._mutex = threading.Event(), threading.Lock()
+        self._unfinished, self.requests = 0, []
+
+    def __call__(self, request, forward):
+        with self._mutex:
+            is_held = not self._has_ended.is_set()
+            self._unfinished += is_held
+        if not is_held:
+            return forward()
+        try:
+            response = self._is_applied and forward()
+            self.requests.append(request)
+            self._has_ended.wait()
+            response = response or forward()
+            return None if self._is_lost else response
+        finally:
+            with self._mutex:
+                self._unfinished -= 1
+
+    def wait(self, count=1):
+        """Waits until it holds so many requests, and returns the first."""
+        wait_for(lambda: len(self.requests) >= count, f"{count} requests arrive", PATIENCE_S)
+        return self.requests[0]
+
+    def open(self):
+        with self._mutex:
+            self._has_ended.set()
+
+    def end(self):
+        """Opens, and waits until the node has responded to the requests that were held back."""
+        self.open()
+        wait_for(lambda: not self._unfinished, "the node responds", PATIENCE_S)
 
 
 def in_front_of(cell, stack, tls=None):

@@ -1,0 +1,178 @@
+"""register(): what it adds to lead(), and the stop signals and warnings that it inherits."""
+
+import pytest
+
+from cell import wait_for
+from gateway import UNAVAILABLE, Delay
+from keys_driver import SHORT_TTL_MS
+
+FINAL = "won't campaign again"
+OVERDUE = "but the work has not returned"
+
+
+@pytest.fixture(name="client")
+def fixture_client(connect, gateway):
+    return connect(gateway.address)
+
+
+@pytest.fixture(name="key")
+def fixture_key(prefix):
+    return prefix + "worker"
+
+
+@pytest.fixture(name="publishing")
+def fixture_publishing(client, gateway, key, stack):
+    """A registration that has been elected, and the Delay that holds back its publish."""
+    gateway.intercept("txn", delay := Delay())
+    stack.callback(delay.open)
+    registration = client.register(key, "address")
+    delay.wait()
+    return registration, delay
+
+
+def expect_unregistered(store, key):
+    assert store.get(key) is None and store.lock(key)["holders"] == []
+
+
+def final_warning(client):
+    (warning,) = wait_for(lambda: client.warnings(FINAL), "it warns", 60)
+    return warning
+
+
+# -- the publish -----------------------------------------------------------------------------------
+
+def test_the_work_starts_only_once_the_key_exists(publishing, store, key):
+    registration, delay = publishing
+    delay.wait(2)
+    assert registration.states() == []
+    delay.end()
+    registration.expect_work()
+    assert store.value(key) == b"address" and store.writes(key) == 1
+
+
+def test_a_term_that_is_lost_before_its_publish_starts_no_work(publishing, store, key):
+    registration, delay = publishing
+    (lost,) = store.lock(key)["holders"]
+    store.force_release(key)
+    delay.end()
+    assert registration.expect_work() > int(lost["token"])
+    assert store.value(key) == b"address" and store.writes(key) == 1
+
+
+def test_a_shutdown_during_the_publish_starts_no_work(publishing, client, store, key):
+    registration, delay = publishing
+    registration.cancel()
+    registration.expect_shutdown()
+    delay.end()
+    expect_unregistered(store, key)
+    assert registration.states() == [] and not client.warnings(FINAL)
+
+
+@pytest.mark.parametrize("suffix, value, cause", [("", "a" * 65537, "65536"), ("/", "", "slash")],
+                         ids=["value", "name"])
+def test_a_rejected_registration_fails_and_is_logged(client, store, key, suffix, value, cause):
+    registration = client.register(key + suffix, value)
+    assert registration.reply().kind != "ok" and cause in registration.reply().text
+    assert cause in final_warning(client) and registration.states() == []
+    expect_unregistered(store, key)
+
+
+# -- the outcome of the work -----------------------------------------------------------------------
+
+@pytest.mark.parametrize("how, kind, cause", [("return", "ok", "the work returned"),
+                                              ("fail", "failed", "planted failure")])
+def test_work_that_finishes_unregisters_and_is_logged(client, store, key, how, kind, cause):
+    registration = client.register(key, "address")
+    registration.expect_work()
+    registration.finish(how)
+    assert registration.reply().kind == kind
+    assert how == "return" or cause in registration.reply().text
+    expect_unregistered(store, key)
+    assert cause in final_warning(client) and "/worker" in final_warning(client)
+
+
+def test_work_that_fails_on_a_rejected_write_is_registered_again(client, store, key):
+    registration = client.register(key, "address")
+    token = registration.expect_work()
+    registration.put(key, b"changed").ok()
+    store.force_release(key)
+    assert registration.put(key, b"deposed").reply().kind == "lost"
+    registration.expect_stop_signal()
+    registration.finish("fail")
+    assert registration.expect_work() > token
+    assert store.value(key) == b"address" and not client.warnings(FINAL)
+
+
+def test_a_standby_that_shuts_down_leaves_the_key_alone(client, store, key):
+    client.register(key, "first").expect_work()
+    before, standby = store.get(key), client.register(key, "second")
+    store.api.wait_waiters(key)
+    standby.cancel()
+    standby.expect_shutdown()
+    store.api.wait_waiters(key, 0)
+    assert standby.states() == [] and store.get(key) == before
+
+
+def test_closing_the_client_unregisters_and_stops_the_work(client, store, key):
+    registration = client.register(key, "address")
+    registration.expect_work()
+    client.call("close").ok()
+    registration.expect_stop_signal()
+    expect_unregistered(store, key)
+    registration.finish()
+    assert registration.reply().kind == "closed"
+
+
+# -- losses ----------------------------------------------------------------------------------------
+
+def test_a_deposed_process_is_warned_about_and_spares_its_successors_key(
+        connect_all, follower_first, store, prefix):
+    clients, successors = connect_all(follower_first), connect_all(follower_first)
+    keys = [prefix + client.language for client in clients]
+    deposed = [client.register(key, "first", SHORT_TTL_MS) for client, key in zip(clients, keys)]
+    for registration in deposed:
+        registration.expect_work()
+    standbys = [client.register(key, "second", SHORT_TTL_MS)
+                for client, key in zip(successors, keys)]
+    for key in keys:
+        store.api.wait_waiters(key)
+        store.force_release(key)
+    for registration, standby in zip(deposed, standbys):
+        registration.expect_stop_signal()
+        standby.expect_work()
+    wait_for(lambda: all(client.warnings(OVERDUE) for client in clients), "each warns", 60)
+    for registration in deposed:
+        registration.finish()
+    for key in keys:
+        store.api.wait_waiters(key)  # it has given up its old session, and campaigns again
+        assert store.value(key) == b"second"
+
+    for client in successors:
+        client.process.kill()
+    for registration, key in zip(deposed, keys):
+        registration.expect_work()
+        assert store.value(key) == b"first" and len(registration.driver.warnings(OVERDUE)) == 1
+
+
+def test_a_registration_and_an_observer_recover_from_a_partition_longer_than_the_ttl(
+        connect_all, gateways, store, prefix):
+    clients = connect_all(lambda language: gateways[language].address)
+    observations = [client.observe(prefix + "config/") for client in clients]
+    keys = [prefix + client.language for client in clients]
+    registrations = [client.register(key, "address", SHORT_TTL_MS)
+                     for client, key in zip(clients, keys)]
+    tokens = [each.expect_work() for each in registrations]
+    assert [each.next() for each in observations] == [[]] * len(clients)
+    for gateway in gateways.values():
+        gateway.rule = lambda *_: UNAVAILABLE
+    for registration in registrations:
+        registration.expect_stop_signal()
+        registration.finish()
+    wait_for(lambda: store.list() == [], "the keys expire", 60)
+    store.commit({prefix + "config/a": b"1", prefix + "config/b": b"1"})
+    store.commit({prefix + "config/c": b"2"}, [prefix + "config/a"])
+    for gateway in gateways.values():
+        gateway.pass_all()
+    for registration, key, token, observation in zip(registrations, keys, tokens, observations):
+        assert registration.expect_work() > token and store.value(key) == b"address"
+        store.expect_latest(observation)

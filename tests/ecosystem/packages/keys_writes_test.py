@@ -1,0 +1,268 @@
+"""Writes of keys whose requests or responses are lost, late or concurrent."""
+
+import threading
+
+import pytest
+
+from cell import wait_for
+from driver import LANGUAGES
+from gateway import UNAVAILABLE, Delay
+from keys_driver import revisions_of
+
+
+@pytest.fixture(name="client")
+def fixture_client(connect, gateway):
+    return connect(gateway.address)
+
+
+@pytest.fixture(name="key")
+def fixture_key(prefix):
+    return prefix + "key"
+
+
+@pytest.fixture(name="lock")
+def fixture_lock(prefix):
+    return prefix + "lock"
+
+
+@pytest.fixture(name="delay_writes")
+def fixture_delay_writes(gateway, stack):
+    def delay_writes(**how):
+        gateway.intercept("txn", delay := Delay(**how))
+        stack.callback(delay.open)
+        return delay
+    return delay_writes
+
+
+def identities(requests):
+    return {(each.session, each.seq) for each in requests}
+
+
+def session_of_last_acquire(gateway):
+    return [change for change in gateway.changes if change.verb == "acquire"][-1].session
+
+
+def abandon(write):
+    write.cancel()
+    assert write.reply().kind == "cancelled"
+
+
+def delay_all_attempts(gateway, stack, **how):
+    """Holds back the attempts of the next write, and lets later writes pass."""
+    delay, first = Delay(**how), {}
+
+    def rule(request, forward):
+        identity = request.session, request.seq
+        is_first = first.setdefault("write", identity) == identity
+        return delay(request, forward) if is_first else forward()
+    gateway.intercept("txn", rule)
+    stack.callback(delay.open)
+    return delay
+
+
+# -- lost responses --------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("is_guarded", [False, True], ids=["client", "grant"])
+def test_a_write_whose_response_is_lost_is_applied_once(client, gateway, store, key, lock,
+                                                        is_guarded):
+    """Somebody else overwrites the key before the retry, which must not undo that."""
+    writer = client.hold(lock) if is_guarded else client
+    faults, mutex, applied = [None, UNAVAILABLE, (502, b"a proxy's page")], threading.Lock(), []
+
+    def rule(_, forward):
+        with mutex:
+            response = forward()
+            if not applied:
+                applied.append(store.get(key))
+                store.commit({key: b"later"})
+            return faults.pop() if faults else response
+    gateway.intercept("txn", rule)
+    assert revisions_of(writer.commit({key: b"once"})) == {key: applied[0].revision}
+    assert store.value(key) == b"later" and store.writes(key) == 2
+    assert not faults and len(identities(gateway.requests_to("txn"))) == 1
+
+
+@pytest.mark.parametrize("is_applied", [False, True], ids=["not applied", "applied"])
+def test_a_write_whose_session_is_gone_has_an_unknown_outcome(client, gateway, store, key,
+                                                              delay_writes, is_applied):
+    delay = delay_writes(is_applied=is_applied, is_lost=True)
+    write = client.put(key, b"unknown")
+    store.api.send("DELETE", f"/v1/sessions/{delay.wait().session}").ok()
+    delay.end()
+    assert write.reply().kind == "unavailable"
+    assert store.writes(key) == is_applied and len(identities(gateway.requests_to("txn"))) == 1
+    assert int(client.put(key, b"next").ok()) == store.get(key).revision
+
+
+def test_a_grants_write_whose_session_is_gone_reports_the_loss(client, gateway, store, key, lock):
+    grant = client.hold(lock)
+    store.api.send("DELETE", f"/v1/sessions/{session_of_last_acquire(gateway)}").ok()
+    assert grant.put(key, b"").reply().kind == "lost"
+    assert not grant.held() and store.get(key) is None
+
+
+def test_a_write_is_retried_beyond_its_sessions_deadline(connect_all, gateways, store, prefix):
+    """The clients get no responses, but their sessions survive. A lock that has the default TTL
+    shows when the deadline has passed, because it was acquired after the last renewal."""
+    clients = connect_all(lambda language: gateways[language].address)
+    writes, sessions, clocks = [], [], []
+    for client in clients:
+        gateway, delay = gateways[client.language], Delay(is_applied=True, is_lost=True)
+        gateway.intercept("txn", delay)
+        writes.append(client.put(prefix + client.language, b""))
+        sessions.append(delay.wait().session)
+        gateway.rule = lambda step, forward: UNAVAILABLE if step in ("txn", "renew") else forward()
+        delay.end()
+        clocks.append(client.hold(prefix + client.language, ttl=10_000))
+
+    def have_passed():
+        store.api.renew(*sessions)
+        return not any(clock.held() for clock in clocks)
+    wait_for(have_passed, "the deadlines pass", 60, 0.2)
+    for gateway in gateways.values():
+        gateway.pass_all()
+
+    def are_over():
+        store.api.renew(*sessions)
+        return all(write.is_over for write in writes)
+    wait_for(are_over, "the writes return", 60, 0.2)
+    for client, write in zip(clients, writes):
+        key = prefix + client.language
+        assert int(write.ok()) == store.get(key).revision and store.writes(key) == 1
+
+
+# -- abandoned writes ------------------------------------------------------------------------------
+
+def test_an_abandoned_write_does_not_overtake_the_grants_next_one(client, gateway, store, key, lock,
+                                                                  stack):
+    grant, delay = client.hold(lock), delay_all_attempts(gateway, stack)
+    write = grant.put(key, b"abandoned")
+    delay.wait()
+    abandon(write)
+    grant.put(key, b"next").ok()
+    delay.end()
+    assert store.value(key) == b"next" and store.writes(key) == 1 and grant.held()
+    assert {each.session for each in gateway.requests_to("txn")} == {
+        session_of_last_acquire(gateway)}
+
+
+def test_an_abandoned_write_does_not_disturb_the_next_user_of_its_session(client, gateway, store,
+                                                                          key, lock, stack):
+    delay = delay_all_attempts(gateway, stack)
+    write = client.put(key + "0", b"abandoned")
+    delay.wait()
+    abandon(write)
+    grant = client.hold(lock, ttl=10_000)  # the TTL of the sessions of the client's writes
+    delay.end()
+    assert int(grant.put(key, b"next").ok()) == store.get(key).revision
+    grant.release().ok()
+
+
+@pytest.mark.parametrize("is_applied", [False, True], ids=["late", "applied"])
+def test_an_abandoned_publish_ends_with_its_grant(client, store, key, lock, delay_writes,
+                                                  is_applied):
+    grant, delay = client.hold(lock), delay_writes(is_applied=is_applied, is_lost=True)
+    publish = grant.publish(key, b"")
+    delay.wait()
+    abandon(publish)
+    grant.release().ok()
+    delay.end()
+    assert store.get(key) is None
+
+
+# -- reused sessions -------------------------------------------------------------------------------
+
+def test_a_released_grant_sends_nothing_in_its_reused_session(client, gateway, store, key, lock):
+    former = client.hold(lock)
+    former.put(key, b"former").ok()
+    session = session_of_last_acquire(gateway)
+    former.release().ok()
+    successor = client.hold(lock)
+    assert session_of_last_acquire(gateway) == session
+    for write in (former.put(key, b"released"), former.delete(key), former.commit({key: b""}),
+                  former.publish(key, b"released")):
+        assert write.reply().kind == "lost"
+    assert len(identities(gateway.requests_to("txn"))) == 1 and store.value(key) == b"former"
+    successor.put(key, b"successor").ok()
+    successor.release().ok()
+    assert store.value(key) == b"successor"
+
+
+def test_a_session_that_has_published_is_closed_instead_of_reused(client, gateway, store, key,
+                                                                  lock):
+    grant = client.hold(lock)
+    grant.publish(key, b"").ok()
+    session = session_of_last_acquire(gateway)
+    grant.release().ok()
+    assert store.api.send("POST", f"/v1/sessions/{session}/renew", {}).status == 410
+    client.hold(lock).put(key, b"").ok()
+    assert session_of_last_acquire(gateway) != session
+
+
+def test_a_release_stops_the_grants_pending_writes(client, gateway, store, key, lock, delay_writes):
+    """A write with a higher seq than the release would cancel it."""
+    grant, delay = client.hold(lock), delay_writes()
+    writes = [grant.put(f"{key}{n}", b"") for n in range(10)]
+    delay.wait(2)  # by its retry, the other writes are waiting for their turn
+    grant.release().ok()
+    assert [write.reply().kind for write in writes] == ["lost"] * 10
+    assert store.lock(lock)["holders"] == []
+    (release, *_) = (change for change in gateway.changes if change.verb == "release")
+    assert all(each.seq < int(release.body["seq"]) for each in gateway.requests_to("txn"))
+    successor = client.hold(lock)
+    delay.end()
+    assert store.list() == [] and successor.held()
+
+
+def test_a_write_that_arrives_after_a_forced_release_is_rejected(client, store, key, lock,
+                                                                 delay_writes):
+    grant, delay = client.hold(lock), delay_writes()
+    write = grant.put(key, b"deposed")
+    delay.wait()
+    store.force_release(lock)
+    delay.end()
+    assert write.reply().kind == "lost" and store.get(key) is None
+
+
+# -- concurrent writes -----------------------------------------------------------------------------
+
+def test_a_grants_writes_run_one_at_a_time(client, store, key, lock, delay_writes):
+    grant, delay = client.hold(lock), delay_writes()
+    first = grant.put(key, b"")
+    delay.wait()
+    writes = {f"{key}{n}": grant.put(f"{key}{n}", b"") for n in range(20)}
+    abandon(grant.put(key + "/cancelled", b""))
+    delay.wait(len(delay.requests) + 1)
+    assert len(identities(delay.requests)) == 1
+    delay.end()
+    revisions = {name: int(write.ok()) for name, write in {key: first, **writes}.items()}
+    assert revisions == {each.name: each.revision for each in store.list()}
+
+
+def test_writes_stay_out_of_the_batches_of_acquires(client, gateway, store, key, lock):
+    """A client starts batching when four acquires are in flight."""
+    grant, delay = client.hold(lock), Delay()
+    gateway.change_rule = delay
+    acquires = [client.lock(f"{lock}{n}") for n in range(12)]
+    wait_for(lambda: len({change.lock for change in gateway.changes}) > 4, "four are in flight", 60)
+    with client.together():
+        writes = {f"{key}{n}": (client if n % 4 else grant).put(f"{key}{n}", b"")
+                  for n in range(40)}
+    wait_for(lambda: gateway.requests_to("txn"), "a write is sent", 60)
+    delay.end()
+    revisions = {name: int(write.ok()) for name, write in writes.items()}
+    assert revisions == {each.name: each.revision for each in store.list()}
+    assert all(store.writes(name) == 1 for name in writes)
+    assert all(each.token and each.held() for each in [grant, *acquires])
+    assert {change.verb for change in gateway.changes} == {"acquire"}
+    assert not [each for each in gateway.requests_to("batch") if b'"put"' in each.body]
+
+
+# -- Node's arguments ------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("language", [each for each in LANGUAGES if each == "node"])
+def test_arguments_that_would_drop_a_condition_or_a_guard_are_rejected(client, store, key, lock):
+    grant = client.hold(lock)
+    for which in "undefined_revision", "map", "unknown_field", "own_grant", "own_publisher":
+        assert grant.on_key("mistake", key, which=which).reply().kind == "invalidArgument", which
+    assert store.get(key) is None
