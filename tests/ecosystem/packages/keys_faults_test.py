@@ -64,6 +64,7 @@ def test_a_long_outage_fails_calls_but_not_observers_holders_or_registrations(
                  lambda words=words: f"{clients} log {words!r}", 60)
 
     cell.start()
+    cell.wait_leader(timeout=60)
     assert store.value(key) == b"before"
     store.commit({prefix + "config/b": b"after"})
     for observation in observations:
@@ -79,7 +80,8 @@ def test_a_long_outage_fails_calls_but_not_observers_holders_or_registrations(
 
 def restart(cell, while_stopped=lambda node: None):
     cell.wait_recorded()
-    for i in cell.nodes:
+    leader = cell.wait_leader()
+    for i in sorted(cell.nodes, key=lambda i: i == leader):  # a handover would write to the log
         cell.stop(i)
     for node in cell.nodes.values():
         while_stopped(node)

@@ -275,7 +275,7 @@ def test_a_second_process_with_the_same_key_waits_for_the_first(client, connect,
     token = first.expect_work()
     assert store.value(key) == "first é".encode() and observation.next() == store.list()
     election = store.lock(key)
-    assert (election["kind"], election.get("value", "")) == ("election", "")
+    assert election["kind"] == "election" and not election["value"]
     assert [int(holder["token"]) for holder in election["holders"]] == [token]
 
     second = connect(cell.endpoints).register(key, "second")
