@@ -1,16 +1,18 @@
-"""Keys through an outage, compaction, a restore and a revoked right. Each scenario takes long, and
-so runs all three clients at once."""
+"""Keys through an outage, compaction, a restore and a revoked right. A scenario that takes long
+runs all three clients at once."""
 
+import itertools
 import shutil
 import time
 
 import pytest
 
-from cell import Cell, wait_for
+from cell import wait_for
 from cell_fixtures import cell_fixture
-from gateway import Delay
+from gateway import Delay, Gateway
+from http_api import Api
 from key_store import KeyStore
-from keys_driver import SHORT_TTL_MS, Key, revisions_of
+from keys_driver import SHORT_TTL_MS, Key, KeysObservation, revisions_of
 from secured import SecuredCell, variables
 
 cell = cell_fixture(nodes=3, args=["--election", "1s"])
@@ -73,6 +75,7 @@ def test_a_long_outage_fails_calls_but_not_observers_holders_or_registrations(
         own = f"{prefix}{client.language}/"
         assert int(write.ok()) == store.get(own + "checkpoint").revision
         assert registration.expect_work() > token and store.value(own + "worker") == b"address"
+        client.put(own + "next", b"").ok()  # a session that was lost in the pool must not fail it
     assert store.writes(key) == 1
 
 
@@ -243,3 +246,24 @@ def test_a_missing_or_revoked_right_is_an_error_under_mtls(connect_all, secured,
         assert registration.reply().kind == "permissionDenied", registration.driver
     wait_for(lambda: len(jobs.list()) == 1, "the registrations are deleted", 60)
     assert jobs.value("jobs/checkpoint") == b"allowed"
+
+
+def test_a_right_that_is_revoked_during_a_listing_hides_no_keys(connect, secured, ca, stack):
+    """The node omits the keys from its page, although an earlier check has found the right."""
+    state = KeyStore(secured, "config/").fill([f"config/{n}" for n in range(4)])
+    node = Api(secured.nodes[secured.follower()].address, ca.client("app"))
+    gateway = stack.enter_context(Gateway(node.address, True, tls=(None, node.context)))
+    gateway.page_limits, client = {"keys": 2}, connect(gateway.address)
+    for verb, after in itertools.product(["list", "observe"], ["", "config/1"]):
+        secured.change("acl", "set", "app", "config/", "read")
+        gateway.pass_all()
+        assert client.list("config/") == state
+        delay = Delay()
+        stack.callback(delay.open)
+        gateway.intercept("keys", lambda request, forward, after=after, delay=delay: (
+            delay(request, forward) if request.query.get("after", "") == after else forward()))
+        call = KeysObservation(client, client.on_key(verb, "config/").id)
+        delay.wait()
+        secured.change("acl", "set", "app", "config/", "none")
+        delay.open()
+        assert (call.reply().kind, call.states()) == ("permissionDenied", []), (verb, after)

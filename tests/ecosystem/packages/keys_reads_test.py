@@ -33,7 +33,8 @@ def change_after_each_page(gateway, changes):
 
 def test_reads_need_no_session(client, gateway, store, prefix):
     state = store.commit({prefix + "a": b""})
-    assert [client.get(prefix + "a")] == client.list(prefix) == client.observe(prefix).next() == state
+    assert [client.get(prefix + "a")] == client.list(prefix) == state
+    assert client.observe(prefix).next() == state
     assert set(state) <= set(client.list(""))
     assert "open" not in gateway.steps
     assert not [each for each in gateway.requests if each.query.get("stale") == "true"]
@@ -208,3 +209,14 @@ def test_a_response_of_another_cell_is_ignored(client, gateway, stray, store, pr
     store.commit({key: b"changed"})
     store.expect_latest(observation)
     store.moment_of(observation.next(), earliest=1)
+
+
+def test_another_cell_is_ignored_without_its_header(client, gateway, stray, store, prefix):
+    (key,), gateway.names_cell = store.commit({prefix + "own": b""}), False
+    assert client.get(key.name) == key
+    gateway.rule = lambda step, forward: forward(stray.endpoints)
+    reads = [client.on_key("get", key.name), client.on_key("list", key.name)]
+    wait_for(lambda: len(gateway.requests_to("status")) > 8 or any(each.is_over for each in reads),
+             "the client retries", 60)
+    gateway.pass_all()
+    assert [keys_in(each.ok()) for each in reads] == [[key]] * 2

@@ -19,8 +19,8 @@ import released  # noqa: E402
 
 MAX_VALUE_BYTES, MAX_TXN_BYTES = 64 * 1024, 512 * 1024
 # Two of them decode to the same string, and some decoders drop a byte order mark.
-VALUES = [b"", b"\xff", b"\xfe", bytes(range(256)), '\ufeff\0<é😀>"\\'.encode(), b'{"base64":"AA=="}',
-          b"\x01" * MAX_VALUE_BYTES, b"\x80" * MAX_VALUE_BYTES]
+VALUES = [b"", b"\xff", b"\xfe", bytes(range(256)), '\ufeff\0<é😀>"\\'.encode(),
+          b'{"base64":"AA=="}', b"\x01" * MAX_VALUE_BYTES, b"\x80" * MAX_VALUE_BYTES]
 
 
 @pytest.fixture(scope="module", name="daemon", params=["current", "previous"])
@@ -243,7 +243,7 @@ def test_a_published_key_ends_with_a_lost_grant_or_a_closed_client(client, store
     assert store.get(closed)
     client.call("close").ok()
     assert store.list() == []
-    for call in client.put(closed, b""), client.on_key("get", closed), client.on_key("list", prefix):
+    for call in client.put(closed, b""), client.on_key("get", lost), client.on_key("list", prefix):
         assert call.reply().kind == "closed"
 
 
