@@ -5,7 +5,8 @@ keys. A response's kind is ok, cancelled, lost, conflict, another error code, or
 other error. Warnings arrive as `log ok TEXT`.
 
 With `of=ID`, a command uses the grant of that `lock` or `register`. With `text=1`, it passes values
-as strings instead of bytes. `text` reads a value as the client decodes it.
+as strings instead of bytes. `text` reads a value as the client decodes it. Only Node has
+`mistake which=NAME`, which passes arguments that the compilers of Go and Java would reject.
 
 `observe` reports its states as `ID/1`, `ID/2` and so on. With `step=1`, it then waits for a `send`.
 `register` reports `working TOKEN` when its work starts, and `told` when the work is told to stop.

@@ -1,6 +1,7 @@
-"""The main scenarios of the Go, Node and Java clients' keys, on this and the previous release.
+"""The main scenarios of the Go, Node and Java clients' keys.
 
-The other files keys_*_test.py have those that need controlled timing or faults.
+With --long, they also run against the previous release's nodes. The files keys_*_test.py have the
+other scenarios.
 """
 
 import contextlib
