@@ -85,10 +85,14 @@ func (r *race) backOff(t *attempt, isOverdue bool) {
 		least = longer(least, r.ttl/2-usualFailover)
 	}
 	b := &r.backoff
-	// An inherited delay may be from an outage that has ended, so one retry doesn't wait for it.
 	isFirstRetry := b.delay == 0 && r.frees == nil
 	b.delay, b.ended = r.cell.delay.raise(shorter(longer(2*b.delay, least), longestDelay))
-	if b.delay <= timeout || isFirstRetry {
+	// An inherited delay may be from an outage that has ended, so the first retry neither waits for
+	// it nor doubles it. Otherwise each new request would double the shared delay at once.
+	if isFirstRetry {
+		b.delay = least
+	}
+	if b.delay <= timeout {
 		return
 	}
 	r.cell.delay.delayedAt.Store(int64(now()))

@@ -91,12 +91,14 @@ class Backoff {
     let leastMs = isOverdue ? timeoutMs / 8 : FIRST_PAUSE_MS;
     // An expired lease's renewals have been failing for over half its TTL.
     if (frees) leastMs = Math.max(leastMs, ttlMs / 2 - USUAL_FAILOVER_MS);
-    // An inherited delay may be from an outage that has ended, so one retry doesn't wait for it.
     const isFirstRetry = this._delayMs === 0 && !frees;
     this._delayMs =
       this._shared.raise(Math.min(Math.max(2 * this._delayMs, leastMs), LONGEST_DELAY_MS));
     this._shared.backoffs.add(this);
-    if (this._delayMs <= timeoutMs || isFirstRetry) return;
+    // An inherited delay may be from an outage that has ended, so the first retry neither waits for
+    // it nor doubles it. Otherwise each new request would double the shared delay at once.
+    if (isFirstRetry) this._delayMs = leastMs;
+    if (this._delayMs <= timeoutMs) return;
     this._shared.delayedAt = now();
     const lastFrom = this._limit - (Math.floor(addresses / 2) + 1) * LAST_ATTEMPT_TAKES_MS;
     const soon = sent + Math.min(LAST_ATTEMPTS_EVERY_MS, (this._limit - sent) / 2);

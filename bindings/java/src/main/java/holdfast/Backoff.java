@@ -43,11 +43,15 @@ final class Backoff {
     if (frees) { // the expired lease's renewals have been failing for over half its TTL
       leastMs = Math.max(leastMs, request.ttlMs / 2.0 - USUAL_FAILOVER_MS);
     }
-    // An inherited delay may be from an outage that has ended, so one retry doesn't wait for it.
     boolean isFirstRetry = delayMs == 0 && !frees;
     delayMs = shared.raise(Math.min(Math.max(2 * delayMs, leastMs), LONGEST_DELAY_MS));
     shared.backoffs.add(this);
-    if (delayMs > timeoutMs && !isFirstRetry) {
+    // An inherited delay may be from an outage that has ended, so the first retry neither waits for
+    // it nor doubles it. Otherwise each new request would double the shared delay at once.
+    if (isFirstRetry) {
+      delayMs = leastMs;
+    }
+    if (delayMs > timeoutMs) {
       shared.delayedAtMs = Clock.nowMs();
       long sentMs = attempt.sentMs;
       long lastFromMs = limitMs - (addresses / 2 + 1) * LAST_ATTEMPT_TAKES_MS;
