@@ -16,6 +16,9 @@ ELECTION = "election"
 WAITS_MS = {"open": 0, "acquire": 100, "release": 0, "renew": 0, "poll": 5000, "read": 0}
 STATUSES = {"unavailable": 503, "unauthenticated": 403, "permissionDenied": 403, "notFound": 404,
             "leaseNotFound": 410, "unknownHost": 421, "queued": 423, "resourceExhausted": 429}
+# Results of one change in a batch that are neither a success nor an error.
+MALFORMED = {"emptyBody": {"status": 200, "body": {}}, "textBody": {"status": 200, "body": "text"},
+             "empty": {}, "null": None}
 ROUTES = {"sessions": "open", "status": "check", "lock": "leader"}  # by the last part of the path
 RANGE = re.compile(r"\{(\d+)\.\.(\d+)\}")
 
@@ -153,12 +156,14 @@ class Replay:
         attempt, cell_id = self._take_pending(name), {"own": OWN_CELL, "other": OTHER_CELL}[cell]
         if int(holds):
             self._holds[attempt.sessions[0]] = [{"lock": "other", "token": "1"}] * int(holds)
-        if result != "ok":
-            status, body = STATUSES[result], {"error": {"code": result, "message": "the trace"}}
-            if result == "queued":
-                body.update(self._lease(attempt.sessions[0]))
+        if result.isdigit():
+            status, body = int(result), "<h1>A proxy's page</h1>"
+        elif result.startswith("["):
+            status, body = 200, self._batch_results(attempt, names_in(result))
+        elif result != "ok":
+            status, body = self._error(attempt.sessions, result)
         elif attempt.route == "delete":
-            status, body = 204, None
+            status, body = 204, ""
         elif session:
             self._ttls_ms[session] = attempt.body["ttlMs"]
             status, body = 200, {"session": f"{cell_id}-{session}", **self._lease(session)}
@@ -171,7 +176,7 @@ class Replay:
             status, body = 200, self._success(attempt)
         self._tell("respond", id=attempt.id, status=status, cell=cell_id,
                    leader=address_of(leader) if leader else "",
-                   body=json.dumps(body) if body else "")
+                   body=json.dumps(body) if isinstance(body, dict) else body)
 
     def on_close(self):
         self._tell("close")
@@ -183,10 +188,27 @@ class Replay:
         if "sessions" in attempt.body:
             return {"results": [self._lease(each) for each in attempt.sessions]}
         if "changes" in attempt.body:
-            bodies = [self._grant(name_of(each["session"]), each.get("acquire", {}))
-                      for each in attempt.body["changes"]]
-            return {"results": [{"status": 200, "body": body} for body in bodies]}
+            return self._batch_results(attempt, ["ok"] * len(attempt.sessions))
         return self._grant(attempt.sessions[0], attempt.body)
+
+    def _error(self, sessions, code):
+        lease = self._lease(sessions[0]) if code == "queued" else {}
+        return STATUSES[code], {"error": {"code": code, "message": "the trace"}, **lease}
+
+    def _batch_results(self, attempt, results):
+        """A trace lists the results in the order of the sessions' names."""
+        by_session = dict(zip(sorted(attempt.sessions, key=naturally), results))
+        return {"results": [self._batch_result(session, change, by_session[session])
+                            for session, change in zip(attempt.sessions, attempt.body["changes"])
+                            if session in by_session]}
+
+    def _batch_result(self, session, change, result):
+        if result in MALFORMED:
+            return MALFORMED[result]
+        if result == "ok":
+            return {"status": 200, "body": self._grant(session, change.get("acquire", {}))}
+        status, body = self._error([session], result)
+        return {"status": status, "body": body}
 
     def _grant(self, session, asked):
         """Only the changes of the public API name locks."""
@@ -236,6 +258,8 @@ class Replay:
         if attempt.sessions and not is_started:
             listed = ",".join(fold(sorted(attempt.sessions, key=naturally)))
             words += ["for", f"[{listed}]" if {"sessions", "changes"} & {*attempt.body} else listed]
+        if attempt.body.get("seq", 0) > 1:
+            words.append(f"seq={attempt.body['seq']}")
         if attempt.body.get("waitMs"):
             words.append(f"wait={attempt.body['waitMs']}")
         return " ".join(words)

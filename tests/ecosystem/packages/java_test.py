@@ -50,19 +50,22 @@ def test_dialling_anew_leaves_no_descriptors_to_the_collector(start, api, name, 
     client = start(gateway.address, {"JAVA_TOOL_OPTIONS": "-Xmn500m"})
     before = descriptors_of(client)
 
-    def ask(calls, tries):
-        """No try is answered before so many have arrived."""
-        arrivals, have_arrived = itertools.count(1), threading.Event()
+    def ask(calls, is_enough):
+        """No attempt gets a response until is_enough() is true for one of them."""
+        has_arrived = threading.Event()
 
         def rule(_, forward):
-            if next(arrivals) == tries:
-                have_arrived.set()
-            return have_arrived.wait(60) and forward()
+            if is_enough():
+                has_arrived.set()
+            return has_arrived.wait(60) and forward()
         gateway.rule = rule
         for call in [client.call("describe", name=name) for _ in range(calls)]:
             call.ok()
-    ask(calls=12, tries=12)
-    wait_for(lambda: ask(calls=1, tries=2) or descriptors_of(client) < before + 8,
+    arrivals = itertools.count(1)
+    ask(12, lambda: next(arrivals) == 12)
+    pooled = set(gateway.connections)
+    ask(1, lambda: gateway.serving.connection not in pooled)
+    wait_for(lambda: descriptors_of(client) < before + 8,
              "an overdue try closes the idle connections", 20)
 
 
