@@ -35,8 +35,13 @@ foreach file : run_command('sh', '-c', 'find * -name "[a-z]*_test.py" | LC_ALL=C
     'depends': [harness_programs, needed_in.get(fs.name(fs.parent(file)), [])]}}
 endforeach
 
-# A plain ./dev test runs the suite `everyday`: the unit tests, the checks of `tidy`, and these
-# basic system tests of each interface. Any other test is in the suite `rest`, or in `long`.
+# The traces skip a player whose toolchain is missing. For this second run, ./dev installs them all.
+traces = 'tests/traces/traces_test.py'
+all_tests += {traces + ', all players':
+  all_tests[traces] + {'env': ['TRACES_REQUIRE_ALL_PLAYERS=1']}}
+
+# A plain ./dev test runs the suite `everyday`: the unit tests, the checks of `tidy`, the traces,
+# and these basic system tests of each interface. Any other test is in the suite `rest` or `long`.
 basic_system_tests = {
   'daemon': ['backup', 'daemon_config', 'daemon_founding', 'old_data', 'reads', 'relay'],
   'docs': ['tutorial'],
@@ -69,6 +74,7 @@ suite_instead = {
   'tests/tidy/lint_test.py': 'lint',
   'tests/tidy/manual_typing_test.py': 'lint',
   'tests/tidy/typing_test.py': 'lint',
+  'tests/traces/traces_test.py, all players': 'rest',
 }
 # Torture judges how soon a dead client's lease is gone. The others build with all the free memory.
 alone = ['torture', 'compilers_test.py', 'conda_test.py', 'debian13_test.py', 'fresh_root_test.py',
@@ -82,7 +88,7 @@ foreach name, each : all_tests
   path = meson.project_source_root() / name.split(',')[0]
   folders = (fs.is_dir(path) ? name : fs.parent(name)).substring(6).split('/')
   suites = name in suite_instead ? [suite_instead[name]] : folders
-  if suites[0] in ['unit', 'tidy'] or name in basic
+  if suites[0] in ['unit', 'tidy', 'traces'] or name in basic
     suites += 'everyday'
   elif suites[0] not in ['rest', 'long']
     suites += 'rest'

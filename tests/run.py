@@ -37,9 +37,10 @@ EVERYDAY = {"release": ["everyday"]}
 REST = {"release": ["rest"],
         "asan": ["unit", "fuzz", "tests/faults/store", SANITIZED_CELL, *LOCKCTL_RUN]}
 LONG = {"release": ["long"], "asan": ["sim"], "tsan": THREADS, "quick": ["unit"]}
+LIGHT_SUITES = {"unit", "sim", "system", "tidy", "traces"}
 ALIASES = {"threads": THREADS, "cluster": ["system"]}
-NOT_RUN = """not run: the simulator, the other system tests, fault injection, Go, Node and Java,
-  integrations, packaging, the previous release, fuzz corpora, linters and ASan.
+NOT_RUN = """not run: the simulator, the other system tests, fault injection, Go, Node and Java
+  with real nodes, integrations, packaging, the previous release, fuzz corpora, linters and ASan.
   ./dev test --rest runs them."""
 
 LOGS = ROOT / "build/test-logs"
@@ -144,7 +145,7 @@ def run(tree: str, choices: set[Choice]) -> Iterator[pathlib.Path]:
            "TSAN_OPTIONS": f"suppressions='{ROOT}/tests/tsan.txt'", **os.environ}
     # Most tests of `system` only wait. Others run loads, a browser or a sanitizer.
     suites = {test.suites[0] for test in chosen_in(tree, choices)}
-    per_cpu = 4 if suites <= {"unit", "sim", "system", "tidy"} and not tree.endswith("san") else 2
+    per_cpu = 4 if suites <= LIGHT_SUITES and not tree.endswith("san") else 2
     for arguments, names in calls.items():
         if not names:
             continue

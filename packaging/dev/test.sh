@@ -97,7 +97,8 @@ prepare() {
         HOLDFAST_LONG='' prepare_releases
         ! has_commit 51942ad || build_released --quick 51942ad >/dev/null
       fi ;;
-    traces/*) install_packages languages ;;
+    traces/*,) install_packages languages ;;    # "traces_test.py, all players"
+    traces/*) [[ -z ${HOLDFAST_CI-} ]] || install_packages languages ;;    # CI allows no skip
     soak/*)
       install_packages languages
       command -v npm >/dev/null || install_packages npm

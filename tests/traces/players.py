@@ -27,6 +27,7 @@ virtual time, and prints one line: a JSON list of reports, each with `action` an
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
@@ -66,6 +67,21 @@ def build_java(directory):
 
 # Each builds in an empty directory, and returns the player's command line.
 BUILDERS = {"go": build_go, "node": build_node, "java": build_java}
+# The command that prints each toolchain's version, and the oldest version that its client supports.
+TOOLCHAINS = {"go": ("go version", (1, 19)), "node": ("node --version", (18,)),
+              "java": ("javac -version", (17,))}
+
+
+def why_not(language):
+    """Empty if this machine can build the language's player."""
+    command, oldest = TOOLCHAINS[language]
+    program, *arguments = command.split()
+    if shutil.which(program):
+        done = subprocess.run([program, *arguments], capture_output=True, text=True, check=False)
+        version = re.search(r"\d+(\.\d+)*", done.stdout)
+        if version and tuple(map(int, version[0].split("."))) >= oldest:
+            return ""
+    return f"needs {program} {'.'.join(map(str, oldest))} or later, which isn't installed"
 
 
 class Player:
