@@ -191,7 +191,7 @@ func (r *renewer) startDue() {
 			continue
 		}
 		t := &renewal{target: r.choose(first.last), pool: &r.pool, entries: []*entry{first}}
-		if first.attempts == 0 && r.connected == (target{}) {
+		if first.attempts == 0 && r.connected == (target{}) && t.usesTLS() {
 			r.borrowConnection(t)
 		}
 		if t.isBatch = !r.routes[t.target].singles; !r.hasRoom(t, at) {

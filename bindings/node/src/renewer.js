@@ -230,7 +230,8 @@ class Renewer {
       const avoided = first.renewal && first.renewal.attempt.target;
       const usual =
         this._home && this._home !== avoided ? this._home : this._router.choose(avoided);
-      const borrowed = first.misses === 0 && !this._home ? this._findIdle(usual) : undefined;
+      const mayBorrow = first.misses === 0 && !this._home && usual.endpoint.hasTls;
+      const borrowed = mayBorrow ? this._findIdle(usual) : undefined;
       const target = borrowed || usual;
       const width = this._isSilent ? SILENT_WIDTH : WIDTH;
       // Count only the attempts that are younger than the next lease's attempt timeout. A lease

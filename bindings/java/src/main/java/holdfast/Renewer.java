@@ -209,7 +209,8 @@ final class Renewer {
       Lease first = due.get(due.size() - 1);
       long nowMs = Clock.nowMs();
       Target usual = choose(first.renewal == null ? null : first.renewal.attempt);
-      Target borrowed = first.misses == 0 && connected == null ? findIdle(usual) : null;
+      boolean mayBorrow = first.misses == 0 && connected == null && usual.endpoint().usesTls();
+      Target borrowed = mayBorrow ? findIdle(usual) : null;
       Target target = borrowed == null ? usual : borrowed;
       boolean isBatch = supportOf(target).takesBatches();
       // Count only the attempts that are younger than the next lease's attempt timeout. A lease
