@@ -241,6 +241,10 @@ bool would_lock_out(const Context& context, Cell& cell, const Rules& rules) {
   std::vector<std::string> lines = leases_without_use(cell, table, "");
   std::ranges::move(recent_users_without_use(cell, table), std::back_inserter(lines));
   note_unless_quiet(context, reach_of_history(cell));
+  // The cell doesn't record who made these requests.
+  note_unless_quiet(context,
+                    "readers, and writers of permanent keys, were not checked: use `lockctl acl "
+                    "test` to check their access");
   if (lines.empty()) return false;
   note(context, "these users of the cell would lose the `use` permission:");
   tell_lines(context, lines);
@@ -254,9 +258,11 @@ void add_enable(Verbs& verbs, CLI::App* group) {
       "lockctl checks three conditions first. (1) All nodes must require TLS, except in\n"
       "a single-node cell. (2) The rules must make you an administrator. (3) Every\n"
       "client that has held or waited for a lock in the last 7 days must keep\n"
-      "permission to use that lock. If a condition is not met, lockctl reports what is\n"
-      "missing and exits 1 without enabling the rules. If the history covers less than\n"
-      "7 days, lockctl reports how far back it checked.\n"
+      "permission to use that lock, and so must the owner of each ephemeral key. If a\n"
+      "condition is not met, lockctl reports what is missing and exits 1 without\n"
+      "enabling the rules. If the history covers less than 7 days, lockctl reports how\n"
+      "far back it checked.\n"
+      "\nReaders, and writers of permanent keys, are not checked. Use `acl test` for them.\n"
       "\nExample:\n"
       "  lockctl acl enable");
   add_flag(app, "--force", *force, "Enable the rules even if current or recent users lose access");

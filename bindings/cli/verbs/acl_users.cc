@@ -99,11 +99,11 @@ std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleT
 }
 
 std::string reach_of_history(Cell& cell) {
-  if (!is_pruned(cell)) return "checked the users of the last 7 days: the history is complete";
+  if (!is_pruned(cell)) return "checked the lock users of the last 7 days: the history is complete";
   const std::vector<Event> oldest = cell.events({.limit = 1}).events;
   if (oldest.empty()) return "the history is empty, so only current users were checked";
   const std::chrono::milliseconds age{wall_now_ms() - oldest[0].at_ms};
-  if (age >= kRecentUse) return "checked the users of the last 7 days";
+  if (age >= kRecentUse) return "checked the lock users of the last 7 days";
   return fmt::format(
       "the history reaches back only to {}, not 7 days: users before that were not checked",
       rpc::utc_text(oldest[0].at_ms));

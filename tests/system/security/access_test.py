@@ -206,12 +206,14 @@ def test_enabling_checks_tls_the_administrator_and_the_users(ca):
         refused = cell.lockctl("acl", "enable")
         assert refused.returncode == 1 and "alice used legacy/job" in refused.stderr
         assert "plain" not in refused.stderr, "that program has come with a name since"
+        assert "checked the lock users" in refused.stderr
+        assert "writers of permanent keys, were not checked" in refused.stderr
         office.admin("acl", "set", "alice", "legacy/", "use")
         wait_for(lambda: "be an administrator" in office.by(office.bob, "acl", "enable").stderr,
                  "the leader has heard that all require TLS")
         with (holdfast.connect(cell.socket(cell.follower())) as local, local.session() as session,
               session.lock("kept") as kept):
-            office.admin("acl", "enable")
+            assert "permanent keys, were not checked" in office.admin("acl", "enable").stderr
             session.renew()
             assert local.verify("kept", kept.token)
         assert office.by(office.bob, "run", "legacy/job", "--", "true").returncode == DENIED
