@@ -462,7 +462,8 @@ class HOLDFAST_API Cell {
 
   // -- small keys ---------------------------------------------------------------------------------
   // Keys have names like locks, and values up to 64 KiB. Reads are linearizable unless `stale` is
-  // asked for; `as_of`, if given, is told how old the answer is.
+  // asked for; `as_of`, if given, is told how old the answer is. A long list is read in pages, so
+  // it can show part of a transaction, and `as_of` has the lowest revision of its pages.
   std::optional<KeyValue> get(std::string_view key, ReadOptions options = {},
                               AsOf* as_of = nullptr);
   std::vector<KeyValue> keys(std::string_view prefix = "", ReadOptions options = {},

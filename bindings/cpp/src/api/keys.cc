@@ -72,18 +72,22 @@ TxnResult to_result(locks::TxnDone done) {
   return result;
 }
 
-void read_keys(const std::shared_ptr<CellState>& cell, client::KeysRequest request,
-               std::vector<KeyValue> before, Callback<Cell::Dated<std::vector<KeyValue>>> done) {
-  auto on_page = [cell, request, rows = std::move(before), done](
+using KeyList = Cell::Dated<std::vector<KeyValue>>;
+
+// Each page shows a different moment, so the list is only as recent as its oldest page. That need
+// not be the first one, because stale pages can come from different nodes.
+void read_keys(const std::shared_ptr<CellState>& cell, client::KeysRequest request, KeyList before,
+               Callback<KeyList> done) {
+  auto on_page = [cell, request, list = std::move(before), done](
                      std::optional<client::KeysPage> page, const Error* error) mutable {
     if (error != nullptr) return done(std::nullopt, error);
+    list.as_of.revision = std::min(list.as_of.revision, page->as_of.revision);
+    list.as_of.age_ms = std::max(list.as_of.age_ms, page->as_of.age_ms);
     const bool more = page->more && !page->keys.empty();
-    std::move(page->keys.begin(), page->keys.end(), std::back_inserter(rows));
-    if (!more) {
-      return done(Cell::Dated<std::vector<KeyValue>>{std::move(rows), page->as_of}, nullptr);
-    }
-    request.after = rows.back().key;
-    read_keys(cell, std::move(request), std::move(rows), std::move(done));
+    std::move(page->keys.begin(), page->keys.end(), std::back_inserter(list.value));
+    if (!more) return done(std::move(list), nullptr);
+    request.after = list.value.back().key;
+    read_keys(cell, std::move(request), std::move(list), std::move(done));
   };
   cell->start(detail::reading(request), detail::report_value<client::KeysPage>(std::move(on_page)));
 }
@@ -113,8 +117,8 @@ std::optional<KeyValue> Cell::get(std::string_view key, ReadOptions options, AsO
 void Cell::keys_async(std::string_view prefix, ReadOptions options,
                       Callback<Dated<std::vector<KeyValue>>> done) {
   read_keys(state_,
-            {std::string(prefix), {}, base::kMaxListedRows, options.stale, options.anywhere}, {},
-            detail::or_ignore(std::move(done)));
+            {std::string(prefix), {}, base::kMaxListedRows, options.stale, options.anywhere},
+            {.value = {}, .as_of = {.revision = UINT64_MAX}}, detail::or_ignore(std::move(done)));
 }
 
 std::vector<KeyValue> Cell::keys(std::string_view prefix, ReadOptions options, AsOf* as_of) {
