@@ -259,6 +259,22 @@ class Cell:
         assert not self.nodes[i].running
         shutil.rmtree(self.nodes[i].data_dir)
 
+    def save_backup(self, endpoints=None):
+        """Returns the path of a backup, which the next call overwrites."""
+        path = self.directory / "saved.hf"
+        self.change("snapshot", "save", path, endpoints=endpoints)
+        return path
+
+    def restore(self, backup):
+        """Replaces a cell of one node with one that is restored from the backup."""
+        (node,) = self.nodes.values()
+        self.kill(node.id)
+        self.wipe(node.id)
+        self.change("snapshot", "restore", backup, "--data-dir", node.data_dir,
+                    "--cluster", self.founders)
+        self.start()
+        self.wait_leader()
+
     def wait_exit(self, i, timeout=20):
         return self.nodes[i].process.wait(timeout)
 

@@ -105,7 +105,7 @@ void add_history(Verbs& verbs) {
       "history", "Show past events of locks, keys and leases",
       "The columns are revision, time, event type, lock or key (or lease), token, host and\n"
       "user, and details. The cell keeps at most 1 000 000 events, 1 GiB and 7 days. -o\n"
-      "json prints one object per line.\n"
+      "json prints one object per line. -f exits 76 if the cell is restored or replaced.\n"
       "\nExamples:\n"
       "  lockctl history billing/ledger\n"
       "  lockctl history jobs/ --since 2h\n"

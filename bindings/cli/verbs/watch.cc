@@ -54,8 +54,8 @@ void add_watch(Verbs& verbs) {
       "watch", "Show events as they happen, or run a command for each",
       "Prints each event of the locks and keys under PREFIX exactly once and in order,\n"
       "even across reconnections and leader changes. -o json prints one object per\n"
-      "line. If --from is older than the retained history, lockctl fails with exit\n"
-      "status 76.\n"
+      "line. If --from is older than the retained history, or if the cell has been\n"
+      "restored or replaced, lockctl fails with exit status 76.\n"
       "\nCMD runs once per event, sequentially, and receives the event as a line of JSON\n"
       "on stdin. If CMD fails, lockctl reports the failure and continues. When lockctl\n"
       "is stopped, a running CMD and its descendants get SIGTERM, and SIGKILL 2s later.\n"

@@ -341,12 +341,16 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
     def _wake_on_changes(self) -> None:
         """Wakes Patroni's loop, so that a replica can take over without waiting `loop_wait`."""
         urgent = {_key(path) for path in (self.leader_path, self.config_path, self.failover_path)}
+        may_have_missed_changes = False
         while True:
             with (contextlib.suppress(holdfast.Error),
                   self._cell.watch(_key(self.client_path(""))) as watch):
+                if may_have_missed_changes:  # a restore deletes the leader's key without an event
+                    self.event.set()
                 for event in watch:
                     if event.name in urgent:
                         self.event.set()
+            may_have_missed_changes = True
             time.sleep(1)
 
     # -- writing -----------------------------------------------------------------------------------

@@ -177,6 +177,21 @@ def test_a_replica_is_woken_when_the_leader_changes(local, name):
              "the replica is woken", LONG)
 
 
+def test_a_replica_is_woken_by_a_restore_and_by_later_changes(name):
+    with Cell(nodes=1) as cell:
+        replica, leader = store(cell, name, "two", patronictl=False), store(cell, name, "one")
+        wait_for(lambda: leader.set_config_value("{}") and replica.watch(None, 0.1),
+                 "the replica watches", LONG)
+        assert leader.attempt_to_acquire_leader()
+        backup = cell.save_backup()
+        cell.stop(1)
+        replica.watch(None, 0)
+        cell.restore(backup)
+        assert replica.watch(None, LONG) and replica.get_cluster().leader is None
+        assert replica.attempt_to_acquire_leader() and replica.watch(None, LONG)
+        assert leader.get_cluster().leader.name == "two" and not leader._update_leader()
+
+
 def test_without_the_cell_a_leader_gets_the_error_that_demotes_it(name):
     with LocalCell(1) as gone:
         one = store(gone, name, "one", retry_timeout=0.2)

@@ -88,6 +88,28 @@ def test_a_coordinator_that_lost_its_lease_joins_again_and_does_not_keep_its_loc
     assert len(elected) == 2
 
 
+def test_a_coordinator_rejoins_leads_and_runs_its_watchers_after_a_restore():
+    with Cell(nodes=1) as cell:
+        url = f"holdfast://{cell.endpoints}?timeout=600&request_timeout=60"
+        one, two = (coordination.get_coordinator(url, member) for member in (b"one", b"two"))
+        elected, joined = [], []
+        one.start()
+        one.join_group_create(b"group")
+        one.watch_elected_as_leader(b"group", elected.append)
+        one.watch_join_group(b"group", joined.append)
+        one.run_watchers()
+        cell.restore(cell.save_backup())
+        assert one.get_members(b"group").get() == set()
+        one.heartbeat()
+        two.start()
+        two.join_group(b"group").get()
+        one.run_watchers()
+        assert two.get_members(b"group").get() == {b"one", b"two"}
+        assert len(elected) == 2 and [event.member_id for event in joined] == [b"two"]
+        one.stop()
+        two.stop()
+
+
 @pytest.mark.parametrize("odd", ["text", "é/\n", b"\xff//", b"long" * 500],
                          ids=["str", "control", "no UTF-8", "long"])
 @pytest.mark.parametrize("as_bytes", [False, True], ids=["as given", "as bytes"])

@@ -557,8 +557,9 @@ class HOLDFAST_API Cell {
 class HOLDFAST_API Watch {
  public:
   // The next event; waits at most `timeout`. nullopt: none came in time, or the watch is closed.
-  // compacted: the reader fell so far behind that the history doesn't reach back to it; detail
-  // "oldest" is the first revision that may be there. Any error ends the watch.
+  // compacted: the reader fell so far behind that the history doesn't reach back to it, or the cell
+  // was restored or replaced; detail "oldest" is the first revision from which a watch can start.
+  // Any error ends the watch.
   std::optional<Event> next(std::optional<nanoseconds> timeout = std::nullopt);
   // For event loops: calls `ready` once, as soon as next() has an event or the watch is over. The
   // call comes on any thread, perhaps before this returns, and must not block.
@@ -581,7 +582,8 @@ class HOLDFAST_API Observer {
     std::optional<Leader> leader;  // nullopt: a vacancy
   };
   // The next change: another leader, another value of the same one, or a vacancy. nullopt: none
-  // came in time, or it is closed. Errors as of Watch::next(), but that it never falls behind.
+  // came in time, or it is closed. Errors as of Watch::next(), except that after a gap in the
+  // events it reads the leader again instead of failing with compacted.
   std::optional<Term> next(std::optional<nanoseconds> timeout = std::nullopt);
   // As Watch::when_ready(), once next() has returned nothing. It may return nothing again.
   void when_ready(std::function<void()> ready);

@@ -21,6 +21,9 @@ void read_on(const std::shared_ptr<HistoryRead>& read) {
     if (!page) {
       if (!read->cursor.skip_gap(*error)) return read->done(std::nullopt, error);
       read->events.clear();
+    } else if (read->cursor.is_of_another_cell(*page)) {
+      const Error replaced = detail::cell_replaced(1);
+      return read->done(std::nullopt, &replaced);
     } else if (read->cursor.on_page(*page,
                                     [&](const Event& one) { read->events.push_back(one); })) {
       return read->done(std::move(read->events), nullptr);

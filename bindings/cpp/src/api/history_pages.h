@@ -6,9 +6,20 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <utility>
 
 namespace holdfast::detail {
+
+// The error for a cursor that belongs to another cell.
+inline Error cell_replaced(uint64_t first_revision) {
+  const std::string oldest = std::to_string(first_revision);
+  return {Code::compacted,
+          "the cell was restored or replaced, so read its state again: the new cell begins with "
+          "revision " +
+              oldest,
+          {{"oldest", oldest}}};
+}
 
 // Says which page to read next.
 class HistoryCursor {
@@ -17,6 +28,9 @@ class HistoryCursor {
       : query_(std::move(query)), is_all_(query_.after == 0) {}
 
   const EventsQuery& query() const { return query_; }
+
+  // Revisions never decrease within a cell. Reading on would never reach the end.
+  bool is_of_another_cell(const EventsPage& page) const { return end_ && page.revision < *end_; }
 
   // Tells the page's events. Returns the last revision of the history if this was its last page.
   std::optional<uint64_t> on_page(const EventsPage& page,
@@ -57,6 +71,7 @@ uint64_t read_pages_of_history(const Read& read, EventsQuery query,
       if (on_gap) on_gap();
       continue;
     }
+    if (cursor.is_of_another_cell(page)) throw cell_replaced(1);
     if (const auto end = cursor.on_page(page, take)) return *end;
   }
 }

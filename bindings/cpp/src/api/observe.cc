@@ -1,13 +1,20 @@
 // Elections seen from outside: who leads, and who comes next.
 #include <holdfast/holdfast.h>
 
+#include <algorithm>
+
 #include "bindings/cpp/src/api/converting.h"
+#include "bindings/cpp/src/api/reading.h"
 #include "bindings/cpp/src/api/watch.h"
 
 namespace holdfast {
 namespace detail {
 
 namespace {
+
+// The type of an event that only reread_leader() creates. Its token is 0 if there is no leader.
+constexpr std::string_view kReread = "reread";
+constexpr base::Duration kRereadPause = base::Duration::from_ms(100);
 
 bool ends_a_hold(const Event& event) {
   return event.type == "release" || event.type == "expire" || event.type == "force";
@@ -17,6 +24,54 @@ std::optional<Leader> leader_of(const LockInfo& lock) {
   if (lock.holders.empty()) return std::nullopt;
   const Holder& holder = lock.holders.front();
   return Leader{lock.value, holder.token, holder.owner};
+}
+
+// Tokens alone don't tell, because an unrelated cell issues the same ones again.
+bool is_same_term(const std::optional<Leader>& one, const std::optional<Leader>& other) {
+  if (!one || !other) return !one && !other;
+  return one->token == other->token && one->value == other->value &&
+         one->owner.host == other->owner.host && one->owner.pid == other->owner.pid;
+}
+
+void reread_leader(const std::weak_ptr<WatchState>& observed);
+
+// One read of reread_leader(), which starts over if the cell is unavailable. The read doesn't keep
+// the watch alive, so that an observer can be dropped during an outage.
+template <class Result, class OnResult>
+void read_for(const std::weak_ptr<WatchState>& observed, client::RepeatableRequest request,
+              OnResult on_result) {
+  const auto asking = observed.lock();
+  if (asking == nullptr || asking->closed()) return;
+  auto on_outcome = [observed, on_result](std::optional<Result> result, const Error* error) {
+    const auto watch = observed.lock();
+    if (watch == nullptr) return;
+    if (result) return on_result(*watch, *result);
+    if (error->code() != Code::unavailable && error->code() != Code::timeout) {
+      return watch->fail(*error);
+    }
+    watch->cell->engine->call_at(rpc::boottime_now() + kRereadPause,
+                                 [observed] { reread_leader(observed); });
+  };
+  asking->cell->start(reading(std::move(request)), report_value<Result>(std::move(on_outcome)));
+}
+
+// Bridges a gap in the watch's events with one event that describes the current leader.
+void reread_leader(const std::weak_ptr<WatchState>& observed) {
+  const auto on_now = [observed](const WatchState& asking, const EventsPage& now) {
+    const uint64_t cell_id = asking.cell->engine->core().router().cell_id();
+    const auto on_lock = [cell_id, newest = now.upto](WatchState& watch, const LockInfo& lock) {
+      Leader leader = leader_of(lock).value_or(Leader{});
+      Event event;
+      event.type = kReread;
+      event.revision = std::max(newest, lock.as_of);
+      event.token = leader.token;
+      event.value = std::move(leader.value);
+      event.owner = std::move(leader.owner);
+      watch.resume_with(std::move(event), cell_id);
+    };
+    read_for<LockInfo>(observed, client::DescribeRequest{asking.name}, on_lock);
+  };
+  read_for<EventsPage>(observed, client::EventsRequest{.from_now = true}, on_now);
 }
 
 }  // namespace
@@ -37,7 +92,12 @@ struct ObserverState {
 };
 
 std::optional<Observer::Term> ObserverState::change(const Event& event) {
-  if (event.type == "grant") {
+  if (event.type == kReread) {
+    std::optional<Leader> current;
+    if (event.token != 0) current = Leader{event.value, event.token, event.owner};
+    if (is_same_term(leader, current)) return std::nullopt;
+    leader = std::move(current);
+  } else if (event.type == "grant") {
     leader = Leader{event.value, event.token, event.owner};
   } else if (event.type == "convert" && event.cause == "adopted") {
     // The same hold, taken up with a new token by the program that adopted its lease.
@@ -64,7 +124,11 @@ std::optional<Observer::Term> ObserverState::next(std::optional<nanoseconds> tim
     if (timeout) left = std::max(*timeout, {}) - (Deadline::now().boottime - start.boottime);
     const auto event = watch->next(left);
     if (!event) return std::nullopt;
-    if (event->revision <= as_of) continue;
+    if (event->type == kReread) {
+      as_of = 0;  // another cell's revisions may be lower
+    } else if (event->revision <= as_of) {
+      continue;
+    }
     if (auto term = change(*event)) return term;
   }
 }
@@ -101,6 +165,7 @@ void Cell::observe_async(std::string_view name, Callback<Observer> done) {
   };
   auto watch = client::make_process_bound<detail::WatchState>(state_, std::string(name), true);
   watch->is_observer = true;
+  watch->on_gap = detail::reread_leader;
   detail::begin_from_now(watch, std::move(on_watch));
 }
 

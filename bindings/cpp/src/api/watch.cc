@@ -1,7 +1,9 @@
 #include "bindings/cpp/src/api/watch.h"
 
 #include <algorithm>
+#include <functional>
 
+#include "bindings/cpp/src/api/history_pages.h"
 #include "bindings/cpp/src/api/reading.h"
 
 namespace holdfast {
@@ -13,6 +15,9 @@ namespace {
 constexpr size_t kMaxQueued = 4096;
 // How long a question waits at the cell when nothing happens.
 constexpr uint32_t kPollMs = 30'000;
+// S5: a new cell's revisions start about 2^30 or more above those of its backup. This is less than
+// that jump, and far more than the number of events that a history keeps (S7).
+constexpr uint64_t kRevisionGap = uint64_t{1} << 28;
 
 }  // namespace
 
@@ -34,41 +39,76 @@ void Feed::leave(const WatchState* reader) {
 }
 
 void Feed::ask() {
-  if (engine.stopping()) return;
+  if (cell_id == 0 || cell_id != router().cell_id()) {
+    return read({.from_now = true}, &Feed::check_cursor);
+  }
   client::EventsRequest request;
   request.query.name = name;
   request.query.exact = exact;
   request.query.after = cursor;
-  request.wait_ms = kPollMs;
   request.stale = true;  // any node's answer is true: what is told has been chosen
   request.sizer = sizer;
-  const Ref ref = engine.expect(
-      [self = shared_from_this()](Outcome&& outcome) { self->on_page(std::move(outcome)); });
+  read(std::move(request), &Feed::on_page);
+}
+
+// Waits through any outage. If the client switches cells meanwhile, the feed starts over.
+void Feed::read(client::EventsRequest request, void (Feed::*on_response)(const EventsPage&)) {
+  if (engine.stopping()) return fail(to_error(client::cell_closed()));
+  request.wait_ms = kPollMs;
+  auto on_outcome = [self = shared_from_this(), on_response,
+                     asked_cell = router().cell_id()](Outcome&& outcome) {
+    self->call = 0;
+    if (self->readers.empty()) return;
+    if (asked_cell != 0 && asked_cell != self->router().cell_id()) return self->ask();
+    if (const auto* failure = std::get_if<Failure>(&outcome)) return self->fail(to_error(*failure));
+    std::invoke(on_response, self, std::get<EventsPage>(outcome));
+  };
+  const Ref ref = engine.expect(std::move(on_outcome));
   call = engine.with_core([&](Core& core, Instant now, Effects& fx) {
     return core.read(ref, std::move(request), now, fx);
   });
 }
 
-void Feed::on_page(Outcome&& outcome) {
-  call = 0;
-  const auto told = std::exchange(readers, {});  // they may leave
-  std::vector<std::shared_ptr<WatchState>> living;
-  for (const auto& each : told) {
-    if (auto reader = each.lock()) living.push_back(std::move(reader));
-  }
-  if (const auto* failure = std::get_if<Failure>(&outcome)) {
-    const Error error = to_error(*failure);
-    for (const auto& reader : living) reader->fail(error);
-    return;
-  }
-  const auto& page = std::get<EventsPage>(outcome);
+void Feed::on_page(const EventsPage& page) {
   cursor = std::max(cursor, page.upto);
-  for (const auto& reader : living) {
+  for (const auto& reader : take_readers()) {
+    reader->cell_id = cell_id;
     reader->take(page);
     reader->wake();
     if (reader->feed.get() == this) readers.push_back(reader);
   }
   if (!readers.empty()) ask();
+}
+
+void Feed::check_cursor(const EventsPage& now) {
+  const uint64_t newest = now.upto;
+  // A revision that the program supplied doesn't name its cell. A future one is valid, unless the
+  // client has used another cell. Cursor 0 asks for whatever the history contains.
+  const bool is_plausible = cursor > newest ? !router().has_switched_cells()
+                                            : cursor == 0 || newest - cursor < kRevisionGap;
+  if (cell_id == 0 && is_plausible) cell_id = router().cell_id();
+  if (cell_id == router().cell_id()) return ask();
+  if (newest <= kRevisionGap) return fail(cell_replaced(1));
+  // If the cell's first event is no longer kept, this fails with the right `oldest` by itself.
+  read({.query = {.after = newest - kRevisionGap, .limit = 1}}, &Feed::on_first_event);
+}
+
+// `upto` is the event's revision even if the access rules hide the event.
+void Feed::on_first_event(const EventsPage& page) {
+  fail(cell_replaced(page.upto));
+}
+
+void Feed::fail(const Error& why) {
+  for (const auto& reader : take_readers()) reader->fail(why);
+}
+
+// Empties `readers`, because a reader may leave while it is being called.
+std::vector<std::shared_ptr<WatchState>> Feed::take_readers() {
+  std::vector<std::shared_ptr<WatchState>> living;
+  for (const auto& each : std::exchange(readers, {})) {
+    if (auto reader = each.lock()) living.push_back(std::move(reader));
+  }
+  return living;
 }
 
 void CellState::prune_feeds() {
@@ -85,7 +125,7 @@ WatchState::~WatchState() {
 }
 
 std::shared_ptr<Feed> WatchState::make_feed(uint64_t after) const {
-  auto made = std::make_shared<Feed>(*cell->engine, name, exact, after);
+  auto made = std::make_shared<Feed>(*cell->engine, name, exact, after, cell_id);
   if (!is_observer) made->sizer = std::make_shared<client::PageSizer>();
   return made;
 }
@@ -105,7 +145,7 @@ void WatchState::begin(uint64_t after, bool shares) {
   cell->prune_feeds();
   std::weak_ptr<Feed>& known = cell->feeds[{name, exact, is_observer}];
   std::shared_ptr<Feed> shared = known.lock();
-  if (shared == nullptr) {
+  if (shared == nullptr || shared->cell_id != cell_id) {
     shared = make_feed(after);
     known = shared;
   } else if (shared->cursor > after) {
@@ -185,7 +225,23 @@ bool WatchState::closed() const {
   return over && queue.empty();
 }
 
+void WatchState::resume_with(Event first, uint64_t of_cell) {
+  const uint64_t after = first.revision;
+  {
+    const std::lock_guard lock(mutex);
+    if (over) return;
+    queue.push_back(std::move(first));
+  }
+  cell_id = of_cell;
+  begin(after, false);
+  wake();
+}
+
 void WatchState::fail(const Error& why) {
+  if (on_gap != nullptr && why.code() == Code::compacted) {
+    feed.reset();
+    return on_gap(weak_from_this());
+  }
   {
     const std::lock_guard lock(mutex);
     feed.reset();
@@ -244,6 +300,7 @@ void WatchState::close() {
 void begin_from_now(const std::shared_ptr<WatchState>& watch,
                     Callback<std::shared_ptr<WatchState>> done) {
   auto begin = [watch](const EventsPage& now) {
+    watch->cell_id = watch->cell->engine->core().router().cell_id();
     watch->begin(now.upto, true);
     return watch;
   };
@@ -259,14 +316,15 @@ namespace {
 
 void begin_watch(const std::shared_ptr<detail::WatchState>& watch,
                  std::optional<uint64_t> from_revision) {
-  uint64_t after = 0;
   if (!from_revision) {
-    after =
-        detail::read_now<EventsPage>(*watch->cell, client::EventsRequest{.from_now = true}).upto;
-  } else if (*from_revision > 0) {
-    after = *from_revision - 1;
+    using State = std::shared_ptr<detail::WatchState>;
+    detail::wait_for_value<State>(*watch->cell, [&](Callback<State> done) {
+      detail::begin_from_now(watch, std::move(done));
+    });
+    return;
   }
-  if (!watch->cell->run([watch, after, shares = !from_revision] { watch->begin(after, shares); })) {
+  const uint64_t after = std::max<uint64_t>(*from_revision, 1) - 1;
+  if (!watch->cell->run([watch, after] { watch->begin(after, false); })) {
     throw detail::to_error(client::cell_closed());
   }
 }

@@ -72,6 +72,7 @@ class Router {
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
   const ShownCell& cell() const { return cell_; }
   uint64_t cell_id() const { return cell_.id; }
+  bool has_switched_cells() const { return has_switched_cells_; }
   base::FeatureLevel cell_level() const { return cell_.level; }
   const std::vector<Endpoint>& endpoints() const { return endpoints_; }
   // The node has answered on its present connection, and is of a cell that the client was given.
@@ -231,7 +232,8 @@ class Router {
   uint32_t named_ = kNoNode;  // as the leader, by the last follower that answered
   size_t configured_ = 0;     // the first of endpoints_, which are never forgotten
   uint64_t config_version_ = 0;
-  ShownCell cell_;         // by the last active leader; an older ballot is never believed again
+  ShownCell cell_;  // by the last active leader; an older ballot is never believed again
+  bool has_switched_cells_ = false;
   std::string objection_;  // against another cell that answers
   bool sees_two_cells_ = false;
   base::Instant choose_again_at_ = base::kNever;

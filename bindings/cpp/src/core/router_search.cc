@@ -286,6 +286,7 @@ bool Router::choose_cell(bool has_leases, Duration call_timeout, const Load& loa
   sees_two_cells_ = cell_.id == 0 && all_conflict && !objection_.empty();
   if (best == kNoNode) return false;
   const bool leaves = cell_.id != 0;
+  has_switched_cells_ |= leaves;
   for (Endpoint& endpoint : endpoints_) {
     if (Connection* it = endpoint.current()) it->claims_lead = it->is_eligible = false;
   }

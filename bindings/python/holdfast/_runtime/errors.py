@@ -99,7 +99,10 @@ class Conflict(Error):
 
 
 class Compacted(Error):
-    """That far back, history is gone. `oldest`: the first revision that may still be there."""
+    """Events are missing: the history no longer has them, or the cell was restored or replaced.
+
+    `oldest`: the first revision from which a watch can start.
+    """
 
     code = "compacted"
     oldest: int = 0

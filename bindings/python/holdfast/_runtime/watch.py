@@ -37,7 +37,8 @@ class Watch(ProcessBound):
     def next(self, timeout: Duration | None = None) -> Steps[Event | None]:
         """The next event; None: none came in time, or the watch is closed.
 
-        Compacted: this reader fell so far behind that the history doesn't reach back to it.
+        Compacted: this reader fell so far behind that the history doesn't reach back to it, or the
+        cell was restored or replaced. Open a new watch, and then read the current state.
         """
         self._check_process()
         row = yield from _take(self._native, self._native.take, wait_ns(timeout))

@@ -29,12 +29,15 @@ bool may_come_before_the_log(ErrorCode code) {
          code == ErrorCode::kUnauthenticated || code == ErrorCode::kUnsupported;
 }
 
+std::string_view limit_of(const base::Error& refusal) {
+  return refusal.detail.empty() ? std::string_view() : refusal.detail.front().second;
+}
+
 // True if a limit of the state machine refused the command. Every retry then gets the same answer.
 bool came_through_log(const base::Error& refusal) {
   constexpr std::string_view kOfTheState[] = {
       "leases", "policies", "keys", "keyBytes", "rules", "sequenceNumbers", "txnAnswerBytes"};
-  if (refusal.detail.empty()) return false;
-  const std::string_view limit = refusal.detail.front().second;
+  const std::string_view limit = limit_of(refusal);
   return limit.starts_with("quota") ||
          std::ranges::find(kOfTheState, limit) != std::end(kOfTheState);
 }
@@ -126,6 +129,10 @@ void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
     case OpKind::kClose:
     case OpKind::kCancelWait:
     case OpKind::kRelease: return s.outbox.pause(op, s.now);  // these free resources, so retry
+    case OpKind::kRead:
+      // After a restart or a restore, all watches read the node's record at the same time.
+      if (!op.wait || limit_of(error) != "recordReads") break;
+      return s.outbox.pause(op, s.now);
     default: break;
   }
   on_final_error(s, op, error, fx);

@@ -56,7 +56,8 @@ void fail_if_refused(CoreState& s, Effects& fx) {
 }
 
 // The endpoints now lead to a different cell, either restored or newly bootstrapped. Our request
-// numbers, client ID and lease IDs are invalid there, or belong to another client.
+// numbers, client ID and lease IDs are invalid there, or belong to another client. So is the cursor
+// of a watch's long poll. Other reads are simply retried.
 void leave_cell(CoreState& s, Effects& fx) {
   s.sessions.for_each_alive([&](const Session& session) {
     leasing::lose(
@@ -71,8 +72,8 @@ void leave_cell(CoreState& s, Effects& fx) {
       s.with_outage("the endpoints now lead to another cell; the outcome is unknown")};
   s.calls.for_each([&](Op& op) {
     const bool is_unsent_open = op.kind == OpKind::kOpen && op.number() == 0;
-    if (!is_unsent_open && op.kind != OpKind::kRead && !op.is_for_anybody())
-      s.conclude(op, gone, fx);
+    const bool is_plain_read = op.kind == OpKind::kRead && !op.wait;
+    if (!is_unsent_open && !is_plain_read && !op.is_for_anybody()) s.conclude(op, gone, fx);
   });
 }
 
