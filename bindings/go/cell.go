@@ -65,6 +65,8 @@ type request struct {
 	// frees is set for the requests that release locks, cancel an acquire or close a session. Other
 	// clients may be waiting for them, so they don't back off until that lease's deadline.
 	frees *lease
+	// upload extends the timeout of each attempt, for a body that may be large.
+	upload time.Duration
 	// onFailure, if set, receives the error of each failed attempt, in the caller's goroutine.
 	onFailure func(error)
 	// receiving, if set, becomes true whenever a part of the response's body arrives.

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 )
 
@@ -138,8 +139,9 @@ func (g *Grant) whyNotHeld() error {
 // txnRequest gives the transaction the session's next seq.
 func (s *Session) txnRequest(body *change) request {
 	body.Seq = s.seq.Add(1)
-	r := s.lease.request("/txn", body)
-	r.isAboutKeys = true
+	text, _ := json.Marshal(body) // can't fail: only strings, numbers and lists
+	r := s.lease.request("/txn", encoded(text))
+	r.isAboutKeys, r.upload = true, uploadTime(text)
 	return r
 }
 

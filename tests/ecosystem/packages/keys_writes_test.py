@@ -1,6 +1,7 @@
 """Writes of keys whose requests or responses are lost, late or concurrent."""
 
 import threading
+import time
 
 import pytest
 
@@ -225,6 +226,16 @@ def test_a_write_that_arrives_after_a_forced_release_is_rejected(client, store, 
 
 
 # -- concurrent writes -----------------------------------------------------------------------------
+
+def test_a_large_write_gets_time_for_a_slow_link_before_it_is_retried(client, prefix, delay_writes):
+    """In base64, these values take 2.4 s at 2 Mbit/s. A small write is retried after 0.5 s."""
+    delay, began = delay_writes(), time.monotonic()
+    write = client.commit({f"{prefix}{n}": bytes(64_000) for n in range(7)})
+    delay.wait(2)
+    assert time.monotonic() - began > 2.4
+    delay.end()
+    write.ok()
+
 
 def test_a_grants_writes_run_one_at_a_time(client, store, key, lock, delay_writes):
     grant, delay = client.hold(lock), delay_writes()
