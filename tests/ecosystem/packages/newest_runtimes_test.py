@@ -3,7 +3,7 @@
 from installed import run
 from runtimes import put_on_path, repeat_tests
 
-FILES = ["locks_test.py", "tls_test.py", "faults_test.py", "outages_test.py",
+FILES = ["locks_test.py", "tls_test.py", "faults_test.py", "outages_test.py", "keys_test.py",
          "java_module_test.py", "java_paused_caller_test.py"]
 # conda-forge's JDK has no jmods, so its jlink can't make an image.
 CASES = "not jlink"

@@ -6,7 +6,7 @@ from cell import ROOT
 from installed import run
 from runtimes import put_on_path, repeat_tests
 
-FILES = ["locks_test.py", "tls_test.py", "faults_test.py", "election_test.py",
+FILES = ["locks_test.py", "tls_test.py", "faults_test.py", "election_test.py", "keys_test.py",
          "../../traces/traces_test.py"]
 # The cases whose first parameter is the language. "node" alone is also a word of many names.
 CASES = "[node"
