@@ -1,8 +1,9 @@
 // The benchmark's Node observer of keys. keys.py describes its arguments and its output.
 import { connect, keys } from "holdfast";
 
+/* global gc */
 function liveHeapBytes() {
-  globalThis.gc();
+  gc(); // needs --expose-gc
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   return heapUsed + arrayBuffers;
 }
