@@ -197,7 +197,9 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 	}
 	if !t.isOverdue && !t.isProbe {
 		r.noteMiss(t)
-		r.cell.noteOverdue(t.pool, t.target, t.sent)
+		// Even a borrowed attempt closes only the renewer's idle connections. At a distant cell every
+		// renewal is overdue, and each release would otherwise need a handshake.
+		r.cell.noteOverdue(&r.pool, t.target, t.sent)
 		r.cell.noteSilence(t.target)
 	}
 	t.isOverdue = true

@@ -162,7 +162,9 @@ class Renewer {
       if (at < renewal.until) continue;
       this._current.delete(renewal);
       if (!this._underWay.has(renewal)) continue;
-      this._router.onOverdue(renewal.attempt, renewal.connections);
+      // Even a borrowed attempt closes only the renewer's idle connections. At a distant cell every
+      // renewal is overdue, and each release would otherwise need a handshake.
+      this._router.onOverdue(renewal.attempt, this._connections);
       this._router.outage.noteSilence(renewal.attempt.target);
       this._noteMiss(renewal);
     }

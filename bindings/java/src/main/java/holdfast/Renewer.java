@@ -128,7 +128,9 @@ final class Renewer {
       if (isDelayedHere(renewal, nowMs)) {
         renewal.untilMs = nowMs + renewal.attemptTimeoutMs / 4;
       } else if (current.remove(renewal) && underWay.contains(renewal)) {
-        router.onOverdue(renewal.attempt, renewal.connections);
+        // Even a borrowed attempt closes only the renewer's idle connections. At a distant cell
+        // every renewal is overdue, and each release would otherwise need a handshake.
+        router.onOverdue(renewal.attempt, connections);
         router.outage.noteSilence(renewal.attempt.target);
         noteMiss(renewal);
       }
