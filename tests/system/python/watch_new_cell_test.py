@@ -13,6 +13,7 @@ from shell import Shell
 
 LONG = 60  # seconds that no test waits out
 LOST = 76
+DAY_MS = 86_400_000
 
 
 @pytest.fixture(name="daemons")
@@ -101,16 +102,50 @@ def test_a_watch_from_the_old_cells_revision_fails(daemons, cell, backup, replac
     assert oldest_of(cell.watch("config/", saved + 1)) == first_revision(daemons)
 
 
-def test_a_new_client_rejects_revisions_from_before_each_restore(daemons, cell, backup):
-    saved = [cell.get("config/mode").revision]
+def test_a_new_client_rejects_the_revisions_that_each_restore_rolled_back(daemons, cell):
+    saved = []
     for _ in range(2):
+        backup = daemons.save_backup()
         saved.append(cell.put("config/mode", "rolled back").revision + 1)
         daemons.restore(backup)
-        backup = daemons.save_backup()
         cell.get("config/mode")
     with holdfast.connect(daemons.endpoints, timeout=LONG) as new:
         reported = {oldest_of(new.watch("config/", each)) for each in saved}
     assert reported == {first_revision(daemons)}
+
+
+def test_a_watch_can_start_after_the_revision_of_a_restored_key(daemons, cell, backup):
+    """Reading the key again gives the same revision, so its reader would fail for ever."""
+    daemons.restore(backup)
+    with holdfast.connect(daemons.endpoints, timeout=LONG) as new:
+        watches = [each.watch("config/", each.get("config/mode").revision + 1)
+                   for each in (cell, new)]
+        put = cell.put("config/mode", "new")
+        assert [watch.next(LONG).revision for watch in watches] == [put.revision] * 2
+
+
+def test_a_watch_can_start_at_the_oldest_event_of_a_pruned_backup(daemons, cell):
+    cell.put("config/mode", "pruned")
+    daemons.wait_recorded()
+    daemons.stop(1)
+    noted = daemons.nodes[1].data_dir / "cell-time"
+    clock, cell_id, slot, ms, at_ns = noted.read_text().split()
+    noted.write_text(f"{clock} {cell_id} {slot} {int(ms) + 14 * DAY_MS:020} {at_ns}\n")
+    daemons.start()
+    kept = cell.put("config/mode", "kept")  # the node prunes its history when it writes
+    daemons.restore(daemons.save_backup())
+    with pytest.raises(holdfast.Compacted) as gap:
+        cell.history(since=2)
+    assert cell.watch("config/", gap.value.oldest).next(LONG).revision == kept.revision
+
+
+def test_a_watch_that_is_opened_during_a_restore_fails(daemons, cell, backup):
+    """Nothing is rolled back, but ephemeral keys are deleted without an event."""
+    last = cell.get("config/mode").revision
+    daemons.pause(1)
+    watch = cell.watch("config/", last + 1)
+    daemons.restore(backup)
+    assert oldest_of(watch) == first_revision(daemons)
 
 
 def test_the_whole_history_of_a_restored_cell_can_still_be_replayed(daemons, cell, backup):
@@ -122,9 +157,14 @@ def test_the_whole_history_of_a_restored_cell_can_still_be_replayed(daemons, cel
     assert [e.value for e in cell.history("config/mode", since=old)] == [b"old", b"new"]
 
 
-def test_a_watch_from_a_future_revision_waits_for_it(cell):
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_watch_from_a_future_revision_waits_for_it(daemons, cell, backup, is_restored):
+    if is_restored:
+        daemons.restore(backup)
+        cell.get("config/mode")
     newest = cell.put("config/mode", "0").revision
     with cell.watch("config/", newest + 2) as watch:
+        cell.get("config/mode")  # a round trip, so that the watch starts before the puts
         puts = [cell.put("config/mode", value) for value in "12"]
         assert watch.next(LONG).revision == puts[1].revision
 

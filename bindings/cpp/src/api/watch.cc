@@ -60,8 +60,13 @@ void Feed::read(client::EventsRequest request, void (Feed::*on_response)(const E
     self->call = 0;
     if (self->readers.empty()) return;
     if (asked_cell != 0 && asked_cell != self->router().cell_id()) return self->ask();
-    if (const auto* failure = std::get_if<Failure>(&outcome)) return self->fail(to_error(*failure));
-    std::invoke(on_response, self, std::get<EventsPage>(outcome));
+    const auto* failure = std::get_if<Failure>(&outcome);
+    if (failure == nullptr) return std::invoke(on_response, self, std::get<EventsPage>(outcome));
+    // The cursor's own event is pruned. The poll reports whether later ones are missing too.
+    if (failure->code == Code::compacted && on_response == &Feed::on_event_at_cursor) {
+      return self->accept_cursor();
+    }
+    self->fail(to_error(*failure));
   };
   const Ref ref = engine.expect(std::move(on_outcome));
   call = engine.with_core([&](Core& core, Instant now, Effects& fx) {
@@ -80,14 +85,35 @@ void Feed::on_page(const EventsPage& page) {
   if (!readers.empty()) ask();
 }
 
+// A revision that the program supplied doesn't name its cell, so it is judged by its value.
 void Feed::check_cursor(const EventsPage& now) {
   const uint64_t newest = now.upto;
-  // A revision that the program supplied doesn't name its cell. A future one is valid, unless the
-  // client has used another cell. Cursor 0 asks for whatever the history contains.
-  const bool is_plausible = cursor > newest ? !router().has_switched_cells()
-                                            : cursor == 0 || newest - cursor < kRevisionGap;
-  if (cell_id == 0 && is_plausible) cell_id = router().cell_id();
-  if (cell_id == router().cell_id()) return ask();
+  if (cell_id != 0) return cell_id == router().cell_id() ? ask() : reject_cursor(newest);
+  if (cursor > newest) {
+    // A restored cell starts above its predecessor, but an unrelated one starts again at 1.
+    const bool is_after_restore = newest > kRevisionGap && cursor - newest < kRevisionGap;
+    if (is_after_restore || !router().has_switched_cells()) return accept_cursor();
+    return reject_cursor(newest);
+  }
+  // Cursor 0 asks for whatever the history contains.
+  if (cursor == 0 || newest - cursor < kRevisionGap) return accept_cursor();
+  if (opened_in != 0 && opened_in != router().cell_id()) return reject_cursor(newest);
+  read({.query = {.after = cursor - 1, .limit = 1}}, &Feed::on_event_at_cursor);
+}
+
+// A restored cell has the events and key revisions of its backup. A revision that was rolled back
+// lies in the jump, so the next event is far away.
+void Feed::on_event_at_cursor(const EventsPage& page) {
+  if (page.upto - cursor >= kRevisionGap) return reject_cursor(page.revision);
+  accept_cursor();
+}
+
+void Feed::accept_cursor() {
+  cell_id = router().cell_id();
+  ask();
+}
+
+void Feed::reject_cursor(uint64_t newest) {
   if (newest <= kRevisionGap) return fail(cell_replaced(1));
   // If the cell's first event is no longer kept, this fails with the right `oldest` by itself.
   read({.query = {.after = newest - kRevisionGap, .limit = 1}}, &Feed::on_first_event);

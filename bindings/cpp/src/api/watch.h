@@ -39,6 +39,9 @@ struct Feed : std::enable_shared_from_this<Feed> {
   void read(client::EventsRequest request, void (Feed::*on_response)(const EventsPage&));
   void on_page(const EventsPage& page);
   void check_cursor(const EventsPage& now);
+  void on_event_at_cursor(const EventsPage& page);
+  void accept_cursor();
+  void reject_cursor(uint64_t newest);
   void on_first_event(const EventsPage& page);
   void fail(const Error& why);
   std::vector<std::shared_ptr<WatchState>> take_readers();
@@ -47,6 +50,8 @@ struct Feed : std::enable_shared_from_this<Feed> {
   Engine& engine;
   const std::string name;
   const bool exact;
+  // The client's cell when the feed was made; 0: none yet.
+  const uint64_t opened_in = router().cell_id();
   uint64_t cursor;          // everything through it was handed to the readers
   uint64_t cell_id;         // the cell that issued `cursor`; 0: not known yet
   client::CallId call = 0;  // the question under way
