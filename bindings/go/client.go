@@ -27,6 +27,7 @@ type Client struct {
 	ctx     context.Context // cancelled when Close begins
 	cancel  context.CancelFunc
 	pending sync.WaitGroup // counts acquires in progress, and sessions that aren't deleted yet
+	writes  chan struct{}  // a semaphore for the unguarded writes of keys
 
 	mutex sync.Mutex
 	idle  map[terms][]*Session // the most recently used one is last
@@ -42,7 +43,8 @@ func Connect(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cell: cell, idle: map[terms][]*Session{}, held: map[*Session]bool{}}
+	c := &Client{cell: cell, idle: map[terms][]*Session{}, held: map[*Session]bool{},
+		writes: make(chan struct{}, maxWrites)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
 }

@@ -6,6 +6,10 @@ import (
 	"errors"
 )
 
+// The limit on a client's concurrent writes, each of which needs a session. A burst would otherwise
+// exhaust a quota of leases, and take all of maxOpenings, which some releases need.
+const maxWrites = 32
+
 var (
 	errReleased       = errors.New("its grant has been released")
 	errOutcomeUnknown = errors.New("the write's session has ended, so its outcome is unknown")
@@ -40,10 +44,22 @@ func (c *Client) commit(ctx context.Context, t Txn) (map[string]uint64, error) {
 }
 
 func (c *Client) sendInPooledSession(ctx context.Context, body *change) (*answer, error) {
-	s, err := c.validSession(ctx)
-	if err != nil {
-		return nil, err
-	}
+	return c.cell.withinLimit(ctx, func(untilSession context.Context) (*answer, error) {
+		select {
+		case c.writes <- struct{}{}:
+			defer func() { <-c.writes }()
+		case <-untilSession.Done():
+			return nil, c.cell.unreachable(untilSession.Err())
+		}
+		s, err := c.validSession(untilSession)
+		if err != nil {
+			return nil, err
+		}
+		return c.sendAndGiveBack(ctx, s, body)
+	})
+}
+
+func (c *Client) sendAndGiveBack(ctx context.Context, s *Session, body *change) (*answer, error) {
 	// Retry beyond the lease's deadline: a session often survives an outage, and knows the outcome.
 	got, err := c.cell.askWithinLimit(ctx, s.txnRequest(body))
 	if err == nil {

@@ -32,6 +32,8 @@ class Client {
     this._cell = new Cell(readConfig(config));
     this._pool = new Pool(this._cell);
     this._closing = new Scope();
+    /** @type {import("./commit.js").PooledWriter | undefined} created by keys() */
+    this._writer = undefined;
   }
 
   /**

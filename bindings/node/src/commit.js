@@ -9,6 +9,9 @@ const { AsyncSemaphore } = require("./semaphore.js");
 const { Txn } = require("./txn.js");
 
 const POOLED_TERMS = { ttlMs: DEFAULT_TTL_MS, minHoldMs: 0 };
+// The limit on a client's concurrent writes, each of which needs a session. A burst would otherwise
+// exhaust a quota of leases, and take all of MAX_OPENINGS, which some releases need.
+const MAX_WRITES = 32;
 
 /**
  * @typedef {import("./txn.js").Operations} Operations
@@ -32,8 +35,15 @@ function revisionsIn({ error, succeeded, results = [] }) {
 /** The writes of a client. */
 class PooledWriter {
   /** @param {import("./client.js").Client} client */
+  static of(client) {
+    client._writer = client._writer || new PooledWriter(client);
+    return client._writer;
+  }
+
+  /** @param {import("./client.js").Client} client */
   constructor(client) {
     this._client = client;
+    this._turns = new AsyncSemaphore(MAX_WRITES);
   }
 
   /**
@@ -44,22 +54,33 @@ class PooledWriter {
    */
   commit(operations, signal) {
     const txn = new Txn(operations);
-    const { _cell: cell, _pool: pool, _closing: closing } = this._client;
+    const { _cell: cell, _closing: closing } = this._client;
     return scoped([signal, closing], async (scope) => {
       scope.throwIfAborted();
       if (txn.size === 0) return new Map();
-      const session = await this._takeLiveSession(scope);
-      // Retry beyond the lease's deadline: a session often survives an outage, with its response.
-      const answer = await scoped(
-        [scope], (limited) => session.commit(txn.body(), limited), cell.within(OPEN_WITHIN_MS),
-      ).finally(() => {
-        if (session.lease.isAlive()) pool.keepIdle(session);
-        else pool.discard(session);
-      });
+      const answer = await scoped([scope], (untilSession) => this._turns.run(untilSession,
+        async () => this._sendAndGiveBack(txn, await this._takeLiveSession(untilSession), scope)),
+      cell.within(OPEN_WITHIN_MS));
       if (hasCode(answer.error, "leaseNotFound")) {
         throw unavailable(answer.error, "the write's session has ended, so its outcome is unknown");
       }
       return revisionsIn(answer);
+    });
+  }
+
+  /**
+   * @param {Txn} txn
+   * @param {import("./changes.js").Changes} session
+   * @param {import("./abort.js").Scope} signal
+   */
+  _sendAndGiveBack(txn, session, signal) {
+    const { _cell: cell, _pool: pool } = this._client;
+    // Retry beyond the lease's deadline: a session often survives an outage, with its response.
+    return scoped(
+      [signal], (limited) => session.commit(txn.body(), limited), cell.within(OPEN_WITHIN_MS),
+    ).finally(() => {
+      if (session.lease.isAlive()) pool.keepIdle(session);
+      else pool.discard(session);
     });
   }
 

@@ -99,7 +99,7 @@ class Keys {
 
 /** @type {typeof import("../index").keys} */
 function keys(source) {
-  if (source instanceof Client) return new Keys(source, new PooledWriter(source));
+  if (source instanceof Client) return new Keys(source, PooledWriter.of(source));
   if (source instanceof Grant) return new Keys(source._client, GuardedWriter.of(source));
   throw invalid("keys() needs a client or a grant from this package");
 }

@@ -21,6 +21,7 @@ SOURCES = {"go": "keys_driver.go", "node": "keys_driver.mjs", "java": "KeysDrive
 # With this TTL, no renewal reveals a loss during a test, and no expiry replaces a release.
 LONG_TTL_MS = 600_000
 SHORT_TTL_MS = 5000
+MAX_WRITES = 32  # a client's concurrent unguarded writes
 Key = collections.namedtuple("Key", "name value revision")
 
 

@@ -12,7 +12,7 @@ from cell_fixtures import cell_fixture
 from gateway import Delay, Gateway
 from http_api import Api
 from key_store import KeyStore
-from keys_driver import SHORT_TTL_MS, Key, KeysObservation, revisions_of
+from keys_driver import MAX_WRITES, SHORT_TTL_MS, Key, KeysObservation, revisions_of
 from secured import SecuredCell, variables
 
 cell = cell_fixture(nodes=3, args=["--election", "1s"])
@@ -53,6 +53,7 @@ def test_a_long_outage_fails_calls_but_not_observers_holders_or_registrations(
     began = time.monotonic()
     calls = [call for client in clients for call in (
         client.on_key("get", key), client.on_key("list", prefix), client.put(key, b"given up"))]
+    calls += [client.put(key, b"queued") for client in clients for _ in range(4 * MAX_WRITES)]
     patient = [each.put(f"{prefix}{each.driver.language}/checkpoint", b"") for each in holders]
     expiring = [each.put(key, b"deposed") for each in registrations]
     observations += [client.observe(prefix + "config/") for client in clients]

@@ -8,7 +8,7 @@ import pytest
 from cell import wait_for
 from driver import LANGUAGES
 from gateway import UNAVAILABLE, Delay
-from keys_driver import revisions_of
+from keys_driver import MAX_WRITES, revisions_of
 
 
 @pytest.fixture(name="client")
@@ -248,6 +248,19 @@ def test_a_grants_writes_run_one_at_a_time(client, store, key, lock, delay_write
     delay.end()
     revisions = {name: int(write.ok()) for name, write in {key: first, **writes}.items()}
     assert revisions == {each.name: each.revision for each in store.list()}
+
+
+def test_a_burst_of_writes_shares_a_few_sessions(client, gateway, store, key, delay_writes):
+    """A session for each write would exhaust a quota of leases, and delay releases."""
+    delay = delay_writes()
+    with client.together():
+        writes = {f"{key}{n}": client.put(f"{key}{n}", b"") for n in range(3 * MAX_WRITES)}
+    wait_for(lambda: len(identities(delay.requests)) >= MAX_WRITES, "the first are sent", 60)
+    abandon(client.put(key + "/cancelled", b""))
+    delay.end()
+    revisions = {name: int(write.ok()) for name, write in writes.items()}
+    assert revisions == {each.name: each.revision for each in store.list()}
+    assert len({each.session for each in gateway.requests_to("txn")}) == MAX_WRITES
 
 
 def test_writes_stay_out_of_the_batches_of_acquires(client, gateway, store, key, lock):

@@ -31,12 +31,14 @@ public final class Client implements AutoCloseable {
 
   private final Cell cell;
   private final Pool pool;
+  private final Keys keys;
   private final Scope scope = new Scope();
   private final LocalLocks locksByName = new LocalLocks();
 
   private Client(Config config) {
     cell = new Cell(config, Log.toSystemLogger());
     pool = new Pool(cell);
+    keys = new Keys(cell, scope, new ClientWriter(cell, pool, scope));
   }
 
   /** Returns a client that is configured by the HOLDFAST_* environment variables. */
@@ -252,7 +254,7 @@ public final class Client implements AutoCloseable {
    * whose writes the cell rejects after a loss.
    */
   public Keys keys() {
-    return new Keys(cell, scope, new ClientWriter(cell, pool, scope));
+    return keys;
   }
 
   /**

@@ -11,6 +11,11 @@ import java.util.concurrent.CompletableFuture;
  * which could apply a transaction twice.
  */
 final class ClientWriter implements Keys.Writer {
+  // The limit on a client's concurrent writes, each of which needs a session. A burst would
+  // otherwise exhaust a quota of leases, and take all of MAX_OPENINGS, which some releases need.
+  private static final int MAX_WRITES = 32;
+
+  private final AsyncSemaphore turns = new AsyncSemaphore(MAX_WRITES);
   private final Cell cell;
   private final Pool pool;
   private final Scope clientScope;
@@ -27,14 +32,19 @@ final class ClientWriter implements Keys.Writer {
     if (clientScope.reason() != null) {
       throw HoldfastException.closed();
     }
-    return commit.isEmpty() ? Map.of() : commit.await(call -> write(commit, call), clientScope);
+    return commit.isEmpty() ? Map.of() : commit.await(call -> inTurn(commit, call), clientScope);
   }
 
-  private CompletableFuture<Answer> write(Commit commit, Scope call) {
-    return pool.take(LockOptions.defaults().terms(), call).thenCompose(session -> {
+  private CompletableFuture<Answer> inTurn(Commit commit, Scope call) {
+    return cell.within(Cell.OPEN_WITHIN_MS, call)
+        .run(untilSession -> turns.run(untilSession, () -> write(commit, untilSession, call)));
+  }
+
+  private CompletableFuture<Answer> write(Commit commit, Scope untilSession, Scope call) {
+    return pool.take(LockOptions.defaults().terms(), untilSession).thenCompose(session -> {
       if (!session.lease.isAlive()) { // it was lost in the pool, and nothing has been sent yet
         pool.discard(session);
-        return Loop.start(() -> write(commit, call));
+        return Loop.start(() -> write(commit, untilSession, call));
       }
       // Retry beyond the lease's deadline. A session often survives an outage, with its response.
       CompletableFuture<Answer> response = cell.within(Cell.OPEN_WITHIN_MS, call)
