@@ -30,7 +30,16 @@ const (
 // Lead logs a warning if it ends for any reason other than a shutdown or a closed client, and if
 // work hasn't returned one TTL after a loss.
 func (c *Client) Lead(ctx context.Context, name, value string,
-	work func(context.Context, *Grant) error, opts ...Option) (err error) {
+	work func(context.Context, *Grant) error, opts ...Option) error {
+	return c.lead(ctx, name, value, work, opts, isUnavailable)
+}
+
+func isUnavailable(err error) bool { return errors.Is(err, ErrUnavailable) }
+
+// lead retries a failed campaign if isTemporary accepts its error.
+func (c *Client) lead(ctx context.Context, name, value string,
+	work func(context.Context, *Grant) error, opts []Option, isTemporary func(error) bool,
+) (err error) {
 	hasReturned := false
 	defer func() {
 		if hasReturned {
@@ -47,7 +56,7 @@ func (c *Client) Lead(ctx context.Context, name, value string,
 			panic(panicked)
 		}
 	}()
-	failure, err := c.serveTerms(ctx, name, value, work, opts)
+	failure, err := c.serveTerms(ctx, name, value, work, opts, isTemporary)
 	hasReturned = true
 	switch {
 	case failure != nil:
@@ -78,7 +87,8 @@ func indented(trace string) string {
 
 // serveTerms returns the failure of the work or the error of a campaign that ends Lead, if any.
 func (c *Client) serveTerms(ctx context.Context, name, value string,
-	work func(context.Context, *Grant) error, opts []Option) (failure, err error) {
+	work func(context.Context, *Grant) error, opts []Option, isTemporary func(error) bool,
+) (failure, err error) {
 	if work == nil {
 		return nil, &Error{"invalidArgument", "Lead needs a function to run"}
 	}
@@ -91,7 +101,7 @@ func (c *Client) serveTerms(ctx context.Context, name, value string,
 			}
 		case ctx.Err() != nil:
 			return nil, nil
-		case errors.Is(err, ErrUnavailable):
+		case isTemporary(err):
 			c.cell.log.election(name, "the campaign failed, and will be retried", err)
 		default:
 			return nil, err

@@ -26,8 +26,8 @@ func (g *Grant) Publish(ctx context.Context, key, value string) error {
 
 // Register announces this process under key while work runs, and again after a loss or an outage.
 // It is [Client.Lead] for the election named key, with [Grant.Publish] before each call of work,
-// and it stops, logs and fails as Lead does. A second process with the same key waits for the
-// first.
+// and it stops, logs and fails as Lead does, except that it also retries a campaign that exceeds a
+// quota. A second process with the same key waits for the first.
 func (c *Client) Register(ctx context.Context, key, value string,
 	work func(context.Context, *Grant) error, opts ...Option) error {
 	// Check first, or a standby would learn of its mistake only when it is needed.
@@ -39,7 +39,7 @@ func (c *Client) Register(ctx context.Context, key, value string,
 		c.reportEnd(key, err.Error())
 		return err
 	}
-	return c.Lead(ctx, key, "", func(ctx context.Context, g *Grant) error {
+	return c.lead(ctx, key, "", func(ctx context.Context, g *Grant) error {
 		if err := g.Publish(ctx, key, value); err != nil {
 			return err
 		}
@@ -47,5 +47,11 @@ func (c *Client) Register(ctx context.Context, key, value string,
 			return err
 		}
 		return work(ctx, g)
-	}, opts...)
+	}, opts, isUnavailableOrOverQuota)
+}
+
+// isUnavailableOrOverQuota treats a quota as temporary, because after an outage the lost sessions
+// count against it until the cell expires them.
+func isUnavailableOrOverQuota(err error) bool {
+	return isUnavailable(err) || hasCode(err, "resourceExhausted")
 }

@@ -284,7 +284,8 @@ export function publish(
 
 /**
  * Publishes `value` under a key for as long as `work` runs, and again after a loss. It is `lead`
- * for the election with the key's name, so a second process with the same key waits.
+ * for the election with the key's name, so a second process with the same key waits. Unlike `lead`,
+ * it retries a campaign that exceeds a quota.
  */
 export const register: typeof lead;
 

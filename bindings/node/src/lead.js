@@ -32,7 +32,7 @@ async function lead(client, name, value, options = {}, work) {
   if (typeof options === "function" && !work) return lead(client, name, value, {}, options);
   return warnAtEnd(client, name, options, async (warn) => {
     const checked = checkArguments("lead(client, name, value, { signal }, work)", options, work);
-    return serveTerms(client, name, value, checked.options, checked.work, warn);
+    return serveTerms(client, name, value, checked.options, checked.work, warn, ["unavailable"]);
   });
 }
 
@@ -103,8 +103,9 @@ function describe({ error }) {
  * @param {import("../index").CampaignOptions} options
  * @param {Work} work
  * @param {Warn} warn
+ * @param {string[]} retriedCodes those of a campaign's temporary errors
  */
-async function serveTerms(client, name, value, options, work, warn) {
+async function serveTerms(client, name, value, options, work, warn, retriedCodes) {
   const { signal: stop, timeoutMs, terms } = readCampaignOptions(name, value, options);
   if (timeoutMs !== Infinity) {
     throw invalid("lead() doesn't accept the option timeoutMs: abort its signal to stop it");
@@ -117,7 +118,7 @@ async function serveTerms(client, name, value, options, work, warn) {
     while (!isAborted(stop)) {
       const grant = await client.campaign(name, value, options).catch((error) => {
         if (isAborted(stop)) return;
-        if (!hasCode(error, "unavailable")) throw error;
+        if (!hasCode(error, ...retriedCodes)) throw error;
         warn(`the campaign failed, and will be retried: ${messageOf(error)}`);
       });
       if (grant) {

@@ -8,6 +8,9 @@ const { checkArguments, serveTerms, warnAtEnd } = require("./lead.js");
 const { signalIn } = require("./options.js");
 const { readPut } = require("./txn.js");
 
+// After an outage, the lost sessions count against a quota of leases until the cell expires them.
+const RETRIED_CODES = ["unavailable", "resourceExhausted"];
+
 /** @typedef {import("./lead.js").Work} Work */
 
 /** @type {typeof import("../index").publish} */
@@ -34,7 +37,7 @@ async function register(client, key, value, options = {}, work) {
     return serveTerms(client, key, "", checked.options, async (grant, signal) => {
       await publish(grant, key, value, { signal });
       if (grant.held && !signal.aborted) await checked.work(grant, signal);
-    }, warn);
+    }, warn, RETRIED_CODES);
   });
 }
 

@@ -8,6 +8,7 @@ from keys_driver import SHORT_TTL_MS
 
 FINAL = "won't campaign again"
 OVERDUE = "but the work has not returned"
+OVER_QUOTA = 429, b'{"error":{"code":"resourceExhausted","message":"a quota allows 9 leases"}}'
 
 
 @pytest.fixture(name="client")
@@ -124,6 +125,21 @@ def test_closing_the_client_unregisters_and_stops_the_work(client, store, key):
 
 
 # -- losses ----------------------------------------------------------------------------------------
+
+def test_a_registration_returns_once_the_quota_of_leases_has_room(client, gateway, store, key):
+    """After an outage, the old sessions of all registrations count against it for another TTL."""
+    registration = client.register(key, "address")
+    token = registration.expect_work()
+    gateway.intercept("sessions", lambda *_: OVER_QUOTA)
+    store.force_release(key)
+    assert registration.put(key, b"deposed").reply().kind == "lost"
+    registration.expect_stop_signal()
+    registration.finish()
+    (warning, *_) = wait_for(lambda: client.warnings("a quota allows"), "it warns", 60)
+    assert "will be retried" in warning
+    gateway.pass_all()
+    assert registration.expect_work() > token and store.value(key) == b"address"
+
 
 def test_a_deposed_process_is_warned_about_and_spares_its_successors_key(
         connect_all, follower_first, store, prefix):

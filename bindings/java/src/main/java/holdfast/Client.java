@@ -214,7 +214,7 @@ public final class Client implements AutoCloseable {
    */
   public void lead(String name, String value, LockOptions options, LeaderWork work)
       throws HoldfastException, InterruptedException, ExecutionException {
-    new LeaderLoop(this, scope, cell.log, name, work).run(value, options);
+    new LeaderLoop(this, scope, cell.log, name, work, "unavailable").run(value, options);
   }
 
   /** Waits until this caller leads the election, and publishes the value for its term. */
@@ -269,7 +269,8 @@ public final class Client implements AutoCloseable {
    * Announces this process under the key for as long as the work runs, and again after a loss. It
    * is {@link #lead(String, String, LockOptions, LeaderWork) lead} for the election of the same
    * name, with {@link Grant#publish(String, String)} before each run of the work. A second process
-   * with the same key therefore waits for the first.
+   * with the same key therefore waits for the first. Unlike {@code lead}, it retries a campaign
+   * that exceeds a quota.
    *
    * @throws InterruptedException after a shutdown
    * @throws ExecutionException if the work failed, as in {@code lead}

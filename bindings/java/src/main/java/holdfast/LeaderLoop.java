@@ -22,13 +22,16 @@ final class LeaderLoop {
   private final Log log;
   private final String name;
   private final LeaderWork work;
+  private final String[] retriedCodes; // those of a campaign's temporary errors
 
-  LeaderLoop(Client client, Scope clientScope, Log log, String name, LeaderWork work) {
+  LeaderLoop(Client client, Scope clientScope, Log log, String name, LeaderWork work,
+      String... retriedCodes) {
     this.client = client;
     this.clientScope = clientScope;
     this.log = log;
     this.name = name;
     this.work = work;
+    this.retriedCodes = retriedCodes;
   }
 
   void run(String value, LockOptions options)
@@ -63,7 +66,7 @@ final class LeaderLoop {
         isFinished = serveTerm(client.campaign(name, value, options), options.terms().ttlMs());
       } catch (HoldfastException error) {
         throwIfInterrupted();
-        if (!hasCode(error, "unavailable")) {
+        if (!hasCode(error, retriedCodes)) {
           throw error;
         }
         warn("the campaign failed, and will be retried: " + error.getMessage());

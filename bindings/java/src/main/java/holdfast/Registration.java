@@ -18,7 +18,9 @@ final class Registration {
 
   void run(Client client, Scope clientScope, Log log, LockOptions options)
       throws HoldfastException, InterruptedException, ExecutionException {
-    var loop = new LeaderLoop(client, clientScope, log, key, this::serveTerm);
+    // After an outage, the lost sessions count against a quota of leases until they expire.
+    var loop = new LeaderLoop(
+        client, clientScope, log, key, this::serveTerm, "unavailable", "resourceExhausted");
     try {
       // Check first, or a standby would learn of its mistake only when it is needed.
       KeyLimits.checkName(key);
