@@ -86,7 +86,7 @@ public final class Keys {
    * through failovers, and takes effect at most once.
    *
    * <p>After an interrupt, a {@link LockLostException}, or the code unavailable or closed, the
-   * transaction may have been applied. After a rejection, nothing has changed.
+   * transaction may have been applied. After a conflict or an exceeded limit, nothing has changed.
    *
    * @throws LockLostException if these are a grant's keys, and the grant is lost or released
    * @throws HoldfastException with the code conflict if a condition is false, or resourceExhausted
