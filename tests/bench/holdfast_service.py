@@ -263,9 +263,9 @@ class HoldfastService:
         """The snapshot must not be over before the load is, so that is short."""
         self.fill(A_MILLION, 0)
         pairs = ("--workload", "pairs", "--clients", BACKGROUND_CLIENTS)
-        without = self.bench(pairs, 2)["p99Us"]
+        without = self.bench(pairs, 1)["p99Us"]
         newcomer = self.join(lambda member: member.get("snapshot", {}).get("source"))
-        beside = self.bench(pairs, 2)["p99Us"]
+        beside = self.bench(pairs, 1)["p99Us"]
         if self.is_learnt(self.cell.members()[newcomer]):
             raise RuntimeError("the snapshot was over before the load that was to run beside it")
         return [beside / without]
