@@ -199,6 +199,7 @@ def test_http_sessions_work_through_a_follower_of_the_other_release(commit, rele
             results = api.batch(acquiring(waiter, "a"), acquiring(closed, "b"),
                                 acquiring(api.open(), "b"), acquiring(api.open(), "a", wait=False))
             assert [each.status for each in results] == [423, 410, 200, 409]
+            waiter.post("cancel").ok()  # or wait_waiters() below would count this acquire
         with concurrent.futures.ThreadPoolExecutor() as pool:
             waiting = pool.submit(waiter.hold, "a")
             api.wait_waiters("a")
