@@ -60,7 +60,14 @@ final class Scope {
 
   /** Runs the work in this scope, and ends the scope when the work completes. */
   <T> CompletableFuture<T> run(Function<Scope, CompletableFuture<T>> work) {
-    return work.apply(this).whenComplete((result, error) -> end(DONE));
+    try {
+      return work.apply(this).whenComplete((result, error) -> end(DONE));
+    } catch (LinkageError undeployed) {
+      // A container loads no more classes for an undeployed application. The caller's error
+      // handling must still run, or its lease would be renewed for ever.
+      end(DONE);
+      return CompletableFuture.failedFuture(undeployed);
+    }
   }
 
   /** A copy of the future that fails as soon as the scope ends. */
