@@ -131,7 +131,9 @@ func (g *Grant) awaitWrites() {
 func (g *Grant) sendGuarded(ctx context.Context, t Txn) (map[string]uint64, error) {
 	l := g.session.lease
 	known := l.knownTokens()
-	got, err := l.cell.ask(ctx, g.ctx, g.session.txnRequest(t.body(g.holds, g.published)))
+	r := g.session.txnRequest(t.body(g.holds, g.published))
+	r.onFailure = g.newStallWarning()
+	got, err := l.cell.ask(ctx, g.ctx, r)
 	if err == nil {
 		_ = l.apply(known, got) // if a guard was false, this ends the lease
 	}
@@ -142,6 +144,18 @@ func (g *Grant) sendGuarded(ctx context.Context, t Txn) (map[string]uint64, erro
 		return nil, err
 	}
 	return revisionsIn(got)
+}
+
+// newStallWarning returns a function that logs a write's first failure after giveUpAfter. While the
+// cell's disks are nearly full, renewals succeed, so nothing else would report the blocked write.
+func (g *Grant) newStallWarning() func(error) {
+	warnAt, hasWarned := now()+giveUpAfter, false
+	return func(err error) {
+		if !hasWarned && now() >= warnAt {
+			hasWarned = true
+			g.client.cell.log.stalledWrite(g.holds[0].Lock, err)
+		}
+	}
 }
 
 func (g *Grant) whyNotHeld() error {

@@ -81,6 +81,14 @@ func (l *logger) unanswered(name, causes string) {
 		name, giveUpAfter.Seconds(), why))
 }
 
+func (l *logger) stalledWrite(lock string, cause error) {
+	line := fmt.Sprintf("a write under the lock %q has been retried for %.0f s: %s",
+		lock, giveUpAfter.Seconds(), printable(cause.Error()))
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.enqueue(line)
+}
+
 func (l *logger) election(name, what string, cause error) {
 	// The application's Error method must not run under the mutex, which renewals need.
 	l.electionLine(name, printable(withCause(what, cause)))

@@ -65,12 +65,14 @@ class Changes {
    * after the lease's deadline.
    * @param {import("./txn.js").TxnBody} txn
    * @param {Scope} signal
+   * @param {(error: Error) => void} [onFailure] receives the error of each failed attempt
    */
-  async commit(txn, signal) {
+  async commit(txn, signal, onFailure) {
     const { cell, path, terms: { ttlMs }, tokens } = this.lease;
     const known = [...tokens];
     const body = { seq: ++this._seq, ...txn };
-    const request = { method: "POST", path: `${path}/txn`, body, ttlMs, isAboutKeys: true };
+    const request =
+      { method: "POST", path: `${path}/txn`, body, ttlMs, isAboutKeys: true, onFailure };
     const answer = await cell.ask(request, signal);
     if (!answer.error || hasCode(answer.error, "leaseNotFound")) this.lease.onAnswer(answer, known);
     return answer;

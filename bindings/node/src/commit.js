@@ -3,6 +3,7 @@
 
 const { scoped } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
+const { now } = require("./clock.js");
 const { HoldfastError, hasCode, unavailable } = require("./errors.js");
 const { DEFAULT_TTL_MS } = require("./options.js");
 const { AsyncSemaphore } = require("./semaphore.js");
@@ -166,10 +167,24 @@ class GuardedWriter {
   async _send(txn, signal) {
     const session = this._grant._session;
     const body = txn.body((key) => (this._published.has(key) ? session.lease.number : undefined));
-    const answer = await session.commit(body, signal);
+    const answer = await session.commit(body, signal, this._newStallWarning());
     // The response lists the session's locks, so a false guard has ended the grant by now.
     if (!answer.succeeded) this._throwUnlessHeld();
     return revisionsIn(answer);
+  }
+
+  /**
+   * Returns a function that logs a write's first failure after OPEN_WITHIN_MS. While the cell's
+   * disks are nearly full, renewals succeed, so nothing else would report the blocked write.
+   */
+  _newStallWarning() {
+    const { _client: { _cell: cell }, _holds: [{ lock }] } = this._grant;
+    let warnAt = now() + OPEN_WITHIN_MS;
+    return (/** @type {Error} */ error) => {
+      if (now() < warnAt) return;
+      warnAt = Infinity;
+      cell.log.stalledWrite(lock, OPEN_WITHIN_MS, error);
+    };
   }
 
   _throwUnlessHeld() {

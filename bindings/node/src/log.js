@@ -3,7 +3,7 @@
 
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
-const { quoted } = require("./message.js");
+const { printable, quoted } = require("./message.js");
 
 const WINDOW_MS = 10000;
 const MAX_LOSSES = 10;
@@ -73,6 +73,16 @@ class Log {
   unanswered(name, ms, causes) {
     this.warn(`the observer of ${quoted(name)} has had no response for ` +
       `${ms / 1000} s${causes && `: ${causes}`}`);
+  }
+
+  /**
+   * @param {string} lock
+   * @param {number} ms
+   * @param {Error} cause
+   */
+  stalledWrite(lock, ms, cause) {
+    this.warn(`a write under the lock ${quoted(lock)} has been retried for ${ms / 1000} s: ` +
+      printable(cause.message));
   }
 
   /**

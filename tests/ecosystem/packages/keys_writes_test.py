@@ -10,6 +10,8 @@ from driver import LANGUAGES
 from gateway import UNAVAILABLE, Delay
 from keys_driver import MAX_WRITES, revisions_of
 
+DISKS_FULL = 503, b'{"error":{"code":"resourceExhausted","message":"the disks are nearly full"}}'
+
 
 @pytest.fixture(name="client")
 def fixture_client(connect, gateway):
@@ -130,6 +132,30 @@ def test_a_write_is_retried_beyond_its_sessions_deadline(connect_all, gateways, 
     for client, write in zip(clients, writes):
         key = prefix + client.language
         assert int(write.ok()) == store.get(key).revision and store.writes(key) == 1
+
+
+def test_a_grants_write_that_stays_blocked_warns_once(connect_all, gateways, store, prefix):
+    """Renewals succeed while the disks are nearly full, so the grant never ends the write."""
+    clients = connect_all(lambda language: gateways[language].address)
+    grants = [client.hold(prefix + client.language, ttl=10_000) for client in clients]
+    for gateway in gateways.values():
+        gateway.intercept("txn", lambda *_: DISKS_FULL)
+    began = time.monotonic()
+    writes = [grant.put(prefix + grant.driver.language, b"") for grant in grants]
+
+    def warnings():
+        return [client.warnings("has been retried for 30 s") for client in clients]
+    wait_for(lambda: any(warnings()), "a client warns", 60)
+    assert time.monotonic() - began > 29
+    wait_for(lambda: all(warnings()), lambda: f"{clients} warn", 60)
+    for gateway in gateways.values():
+        attempts = len(gateway.requests_to("txn"))
+        wait_for(lambda each=gateway, count=attempts: len(each.requests_to("txn")) > count + 1,
+                 "the write fails again", 60)
+        gateway.pass_all()
+    for client, write in zip(clients, writes):
+        assert int(write.ok()) == store.get(prefix + client.language).revision
+    assert all(len(lines) == 1 and "nearly full" in lines[0] for lines in warnings()), clients
 
 
 # -- abandoned writes ------------------------------------------------------------------------------

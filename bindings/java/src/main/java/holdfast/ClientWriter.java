@@ -48,7 +48,7 @@ final class ClientWriter implements Keys.Writer {
       }
       // Retry beyond the lease's deadline. A session often survives an outage, with its response.
       CompletableFuture<Answer> response = cell.within(Cell.OPEN_WITHIN_MS, call)
-          .run(scope -> commit.send(session, Set.of(), scope));
+          .run(scope -> commit.send(session, Set.of(), scope, error -> { }));
       return response.whenComplete((answer, error) -> giveBack(session))
           .thenCompose(ClientWriter::unlessSessionIsGone);
     });

@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 import java.util.function.Function;
 
 /** A validated copy of a transaction. The caller's thread encodes it, and the loop sends it. */
@@ -71,7 +72,8 @@ final class Commit {
    * Sends the transaction with the session's next seq, until the cell responds or the scope ends.
    * The published keys are attached to the session's lease.
    */
-  CompletableFuture<Answer> send(Session session, Set<String> published, Scope scope) {
+  CompletableFuture<Answer> send(
+      Session session, Set<String> published, Scope scope, Consumer<Throwable> onFailure) {
     Lease lease = session.lease;
     var operations = new ArrayList<List<?>>();
     puts.forEach((key, value) -> operations.add(published.contains(key)
@@ -80,6 +82,7 @@ final class Commit {
     var body = Map.of("seq", session.nextSeq(), "compare", compares, "then", operations);
     var request = new Request("POST", lease.path + "/txn", body, lease.terms.ttlMs());
     request.isAboutKeys = true;
+    request.onFailure = onFailure;
     request.check = answer -> answer.error() != null || isComplete(answer)
         ? null : "the response doesn't describe the transaction";
     Set<String> known = Set.copyOf(lease.tokens);

@@ -22,6 +22,7 @@ final class GrantWriter implements Keys.Writer {
   private final Scope untilRelease = new Scope();
   private final Set<String> published = new HashSet<>(); // including unknown outcomes
   private boolean hasPublished;
+  private long warnAtMs; // for the current write
 
   GrantWriter(Grant grant, Session session, List<Hold> holds) {
     this.grant = grant;
@@ -32,7 +33,7 @@ final class GrantWriter implements Keys.Writer {
   @Override
   public Map<String, Long> commit(Txn txn) throws HoldfastException, InterruptedException {
     var commit = new Commit(txn, holds);
-    return commit.await(call -> inTurn(call, scope -> commit.send(session, published, scope)));
+    return commit.await(call -> inTurn(call, scope -> send(commit, scope)));
   }
 
   /** Commits a transaction that puts this key, and attaches the key to the grant's lease. */
@@ -41,7 +42,7 @@ final class GrantWriter implements Keys.Writer {
     commit.await(call -> inTurn(call, scope -> {
       hasPublished = true;
       boolean isNew = published.add(key);
-      return commit.send(session, published, scope).thenApply(answer -> {
+      return send(commit, scope).thenApply(answer -> {
         if (isNew && answer.error() != null) {
           published.remove(key);
         }
@@ -65,6 +66,20 @@ final class GrantWriter implements Keys.Writer {
         .run(scope -> turns.run(scope, () -> grant.held()
             ? send.apply(scope) : CompletableFuture.failedFuture(RELEASED)))
         .handle(this::outcomeOf).thenCompose(Function.identity());
+  }
+
+  /**
+   * Logs the write's first failure after OPEN_WITHIN_MS. While the cell's disks are nearly full,
+   * renewals succeed, so nothing else would report the blocked write.
+   */
+  private CompletableFuture<Answer> send(Commit commit, Scope scope) {
+    warnAtMs = Clock.nowMs() + Cell.OPEN_WITHIN_MS;
+    return commit.send(session, published, scope, error -> {
+      if (Clock.nowMs() >= warnAtMs) {
+        warnAtMs = Long.MAX_VALUE;
+        session.lease.cell.log.stalledWrite(holds.get(0).lock(), Cell.OPEN_WITHIN_MS, error);
+      }
+    });
   }
 
   /** A response to a false guard has already ended the lease, because it lacks that hold. */

@@ -73,6 +73,11 @@ final class Log {
         + ms / 1000 + " s" + (causes.isEmpty() ? "" : ": " + causes));
   }
 
+  void stalledWrite(String lock, long ms, Throwable cause) {
+    enqueue("a write under the lock " + Messages.quoted(lock) + " has been retried for " + ms / 1000
+        + " s: " + Messages.printable(HoldfastException.describe(cause)));
+  }
+
   void lost(Answer.Hold hold, Throwable cause) {
     if (losses++ == 0) {
       window = Loop.after(WINDOW_MS, this::endWindow);

@@ -257,6 +257,7 @@ final class Race {
       router.pollThrottle.onLackOfDescriptors(request);
     }
     failures.put(attempt.target, error);
+    request.onFailure.accept(error);
     if (attempt == latest && attempt != overdue) {
       if (countsForBackoff(error)) {
         backoff.doubleAfter(attempt, false, router.targets().size());

@@ -52,6 +52,9 @@ final class Request {
   /** If set, receives the first successful response after the caller has given up. */
   Consumer<Answer> late;
 
+  /** Receives the error of each failed attempt. */
+  Consumer<Throwable> onFailure = error -> { };
+
   private String text; // the body as JSON, once it has been needed
 
   Request(String method, String path, Map<String, ?> body, long ttlMs) {
