@@ -27,7 +27,8 @@ type Client struct {
 	ctx     context.Context // cancelled when Close begins
 	cancel  context.CancelFunc
 	pending sync.WaitGroup // counts acquires in progress, and sessions that aren't deleted yet
-	writes  chan struct{}  // a semaphore for the unguarded writes of keys
+
+	writes, largeWrites chan struct{} // semaphores for the unguarded writes of keys
 
 	mutex sync.Mutex
 	idle  map[terms][]*Session // the most recently used one is last
@@ -44,7 +45,7 @@ func Connect(config Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{cell: cell, idle: map[terms][]*Session{}, held: map[*Session]bool{},
-		writes: make(chan struct{}, maxWrites)}
+		writes: make(chan struct{}, maxWrites), largeWrites: make(chan struct{}, maxLargeWrites)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
 }

@@ -10,6 +10,10 @@ import (
 // exhaust a quota of leases, and take all of maxOpenings, which some releases need.
 const maxWrites = 32
 
+// The limit on those whose values exceed largeWriteBytes. Many concurrent uploads would all be
+// overdue on a low-bandwidth link, and their retries would congest it until the renewals fail.
+const maxLargeWrites, largeWriteBytes = 4, 16 << 10
+
 var (
 	errReleased       = errors.New("its grant has been released")
 	errOutcomeUnknown = errors.New("the write's session has ended, so its outcome is unknown")
@@ -30,7 +34,7 @@ func (c *Client) commit(ctx context.Context, t Txn) (map[string]uint64, error) {
 	}
 	ctx, cancel := c.untilClosed(ctx)
 	defer cancel()
-	got, err := c.sendInPooledSession(ctx, body)
+	got, err := c.sendInPooledSession(ctx, body, t.valueBytes())
 	switch {
 	case err != nil && c.ctx.Err() != nil:
 		return nil, ErrClosed
@@ -43,13 +47,21 @@ func (c *Client) commit(ctx context.Context, t Txn) (map[string]uint64, error) {
 	return revisionsIn(got)
 }
 
-func (c *Client) sendInPooledSession(ctx context.Context, body *change) (*answer, error) {
+func (c *Client) sendInPooledSession(
+	ctx context.Context, body *change, valueBytes int,
+) (*answer, error) {
+	semaphores := []chan struct{}{c.writes}
+	if valueBytes > largeWriteBytes {
+		semaphores = []chan struct{}{c.largeWrites, c.writes}
+	}
 	return c.cell.withinLimit(ctx, func(untilSession context.Context) (*answer, error) {
-		select {
-		case c.writes <- struct{}{}:
-			defer func() { <-c.writes }()
-		case <-untilSession.Done():
-			return nil, c.cell.unreachable(untilSession.Err())
+		for _, turns := range semaphores {
+			select {
+			case turns <- struct{}{}:
+				defer func(turns chan struct{}) { <-turns }(turns)
+			case <-untilSession.Done():
+				return nil, c.cell.unreachable(untilSession.Err())
+			}
 		}
 		s, err := c.validSession(untilSession)
 		if err != nil {

@@ -59,6 +59,13 @@ func (t Txn) check(guards []hold) error {
 	return nil
 }
 
+func (t Txn) valueBytes() (size int) {
+	for _, value := range t.Put {
+		size += len(value)
+	}
+	return size
+}
+
 func overLimit(format string, args ...any) error {
 	return &Error{"resourceExhausted", fmt.Sprintf(format, args...)}
 }

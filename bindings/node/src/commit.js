@@ -13,6 +13,10 @@ const POOLED_TERMS = { ttlMs: DEFAULT_TTL_MS, minHoldMs: 0 };
 // The limit on a client's concurrent writes, each of which needs a session. A burst would otherwise
 // exhaust a quota of leases, and take all of MAX_OPENINGS, which some releases need.
 const MAX_WRITES = 32;
+// The limit on those whose values exceed LARGE_WRITE_BYTES. Many concurrent uploads would all be
+// overdue on a low-bandwidth link, and their retries would congest it until the renewals fail.
+const MAX_LARGE_WRITES = 4;
+const LARGE_WRITE_BYTES = 16 << 10;
 
 /**
  * @typedef {import("./txn.js").Operations} Operations
@@ -45,6 +49,7 @@ class PooledWriter {
   constructor(client) {
     this._client = client;
     this._turns = new AsyncSemaphore(MAX_WRITES);
+    this._largeTurns = new AsyncSemaphore(MAX_LARGE_WRITES);
   }
 
   /**
@@ -59,7 +64,7 @@ class PooledWriter {
     return scoped([signal, closing], async (scope) => {
       scope.throwIfAborted();
       if (txn.size === 0) return new Map();
-      const answer = await scoped([scope], (untilSession) => this._turns.run(untilSession,
+      const answer = await scoped([scope], (untilSession) => this._inTurn(txn, untilSession,
         async () => this._sendAndGiveBack(txn, await this._takeLiveSession(untilSession), scope)),
       cell.within(OPEN_WITHIN_MS));
       if (hasCode(answer.error, "leaseNotFound")) {
@@ -67,6 +72,16 @@ class PooledWriter {
       }
       return revisionsIn(answer);
     });
+  }
+
+  /**
+   * @param {Txn} txn
+   * @param {import("./abort.js").Scope} signal
+   * @param {() => Promise<import("./answer.js").Answer>} write
+   */
+  _inTurn(txn, signal, write) {
+    const run = () => this._turns.run(signal, write);
+    return txn.valueBytes > LARGE_WRITE_BYTES ? this._largeTurns.run(signal, run) : run();
   }
 
   /**

@@ -125,6 +125,7 @@ class Txn {
       this._compare.push(["revision", key, "==", readRevision(key, revision)]);
     }
     this.puts = puts.map(([key, value]) => readPut(key, value));
+    this.valueBytes = this.puts.reduce((sum, put) => sum + put.bytes, 0);
     this._deletes = deletes.map((key) => readName(key));
     this._checkBytes();
   }
@@ -145,8 +146,7 @@ class Txn {
   _checkBytes() {
     const compared = this._compare.map(([, name]) => name);
     const names = [...compared, ...this.puts.map(({ key }) => key), ...this._deletes];
-    const bytes =
-      this.puts.reduce((sum, put) => sum + put.bytes, Buffer.byteLength(names.join("")));
+    const bytes = this.valueBytes + Buffer.byteLength(names.join(""));
     if (bytes > MAX_TXN_BYTES) {
       throw overLimit(`a transaction's keys and values have ${bytes} bytes ` +
         `(the limit txnBytes is ${MAX_TXN_BYTES})`);

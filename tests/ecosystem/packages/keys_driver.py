@@ -22,6 +22,7 @@ SOURCES = {"go": "keys_driver.go", "node": "keys_driver.mjs", "java": "KeysDrive
 LONG_TTL_MS = 600_000
 SHORT_TTL_MS = 5000
 MAX_WRITES = 32  # a client's concurrent unguarded writes
+MAX_LARGE_WRITES = 4  # those with over 16 KiB of values
 Key = collections.namedtuple("Key", "name value revision")
 
 

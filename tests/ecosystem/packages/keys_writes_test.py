@@ -8,7 +8,7 @@ import pytest
 from cell import wait_for
 from driver import LANGUAGES
 from gateway import UNAVAILABLE, Delay
-from keys_driver import MAX_WRITES, revisions_of
+from keys_driver import MAX_LARGE_WRITES, MAX_WRITES, revisions_of
 
 DISKS_FULL = 503, b'{"error":{"code":"resourceExhausted","message":"the disks are nearly full"}}'
 
@@ -287,6 +287,25 @@ def test_a_burst_of_writes_shares_a_few_sessions(client, gateway, store, key, de
     revisions = {name: int(write.ok()) for name, write in writes.items()}
     assert revisions == {each.name: each.revision for each in store.list()}
     assert len({each.session for each in gateway.requests_to("txn")}) == MAX_WRITES
+
+
+def test_only_a_few_large_writes_are_uploaded_at_once(client, store, key, delay_writes):
+    """On a slow link they would all be overdue, and their retries would crowd out the renewals."""
+    delay = delay_writes()
+
+    def sent(is_large):
+        return identities(each for each in delay.requests if (len(each.body) > 17_000) == is_large)
+    with client.together():
+        writes = {f"{key}{n}": client.put(f"{key}{n}", bytes(17_000))
+                  for n in range(3 * MAX_LARGE_WRITES)}
+    wait_for(lambda: len(sent(is_large=True)) >= MAX_LARGE_WRITES, "the first are sent", 60)
+    abandon(client.put(key + "/cancelled", bytes(17_000)))
+    writes[key] = client.put(key, b"small")
+    wait_for(lambda: sent(is_large=False), "a small write passes the waiting ones", 20)
+    assert len(sent(is_large=True)) == MAX_LARGE_WRITES
+    delay.end()
+    revisions = {name: int(write.ok()) for name, write in writes.items()}
+    assert revisions == {each.name: each.revision for each in store.list()}
 
 
 def test_writes_stay_out_of_the_batches_of_acquires(client, gateway, store, key, lock):

@@ -17,6 +17,7 @@ final class Commit {
   private final List<List<String>> compares = new ArrayList<>();
   private final Map<String, Json.Encoded> puts = new LinkedHashMap<>();
   private final List<String> deletes;
+  private int valueBytes;
 
   /** The cell applies the transaction only while it has each of the guards. */
   Commit(Txn txn, List<Hold> guards) throws HoldfastException {
@@ -36,6 +37,7 @@ final class Commit {
           ? KeyLimits.utf8("value", text) : (byte[]) put.getValue();
       KeyLimits.checkValue(value);
       bytes += KeyLimits.checkName(put.getKey()) + value.length;
+      valueBytes += value.length;
       // Always base64: JSON's escapes could make a valid transaction too large for a request.
       String base64 = Base64.getEncoder().encodeToString(value);
       puts.put(put.getKey(), new Json.Encoded("{\"base64\":\"" + base64 + "\"}"));
@@ -45,6 +47,10 @@ final class Commit {
       bytes += KeyLimits.checkName(key);
     }
     KeyLimits.checkTxnBytes(bytes);
+  }
+
+  int valueBytes() {
+    return valueBytes;
   }
 
   boolean isEmpty() {
