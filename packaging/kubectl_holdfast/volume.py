@@ -304,6 +304,9 @@ class Volume:
     def has_generated(self) -> bool:
         return self._shell('\n[ ! -d "$work/cell" ] || echo yes').strip() == b"yes"
 
+    def remove_generated(self) -> None:
+        self._change('\nrm -rf "$work/cell"')
+
     def upload(self, backup: IO[bytes], digest: str) -> None:
         self._change(IS_IDLE + UPLOAD, digest, stdin=backup)
 

@@ -149,6 +149,11 @@ class Abort(Maintenance):
             while not self._check(volume).is_original:
                 volume.move_back()
 
+        # A restore of 0.8.0 ignores the lease. If it still runs, and its wait ends now, it would
+        # copy the new cell to each volume that has been moved back, and `start` would start that.
+        if self._progress.stage < self.pod_count:
+            stage = self.volumes[self._progress.stage]
+            self.on(stage, "delete the new cell", stage.remove_generated)
         for volume in self.volumes:
             self._require_maintenance()
             self.on(volume, "have its old files", lambda: move(volume))

@@ -95,7 +95,7 @@ class Call:
         if self.verb == "exec":
             return "member" in self.command or any(
                 word in " ".join(self.command)
-                for word in ("busybox mv", 'cat >"', "tar -x", "rm -rf rest"))
+                for word in ("busybox mv", 'cat >"', "tar -x", "rm -rf rest", 'rm -rf "$work'))
         return (self.verb not in ("auth", "config", "get", "logs") and not self.options.dry_run
                 and LEASE not in (self.created, *self.targets))
 
