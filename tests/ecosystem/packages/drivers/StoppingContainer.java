@@ -59,7 +59,7 @@ public final class StoppingContainer extends URLClassLoader {
         isWorking.await();
         loader.undeploy(application);
       } else {
-        var rival = client.campaign(name, "rival");
+        final var rival = client.campaign(name, "rival");
         application.start();
         await("the application is a standby", () -> client.describe(name).waiters() == 1);
         loader.undeploy(application);
