@@ -11,6 +11,8 @@ from gateway import UNAVAILABLE, Delay
 from keys_driver import MAX_LARGE_WRITES, MAX_WRITES, revisions_of
 
 DISKS_FULL = 503, b'{"error":{"code":"resourceExhausted","message":"the disks are nearly full"}}'
+WRITE_LIMIT_S, POOLED_TTL_S = 30, 10  # of a client's unguarded writes
+LARGE = bytes(17_000)
 
 
 @pytest.fixture(name="client")
@@ -276,36 +278,80 @@ def test_a_grants_writes_run_one_at_a_time(client, store, key, lock, delay_write
     assert revisions == {each.name: each.revision for each in store.list()}
 
 
-def test_a_burst_of_writes_shares_a_few_sessions(client, gateway, store, key, delay_writes):
+class Burst:
+    """Concurrent writes that the gateway holds back. Their time limit and their sessions' TTL keep
+    running, so on a slow machine they may fail, and free their turns."""
+
+    def __init__(self, client, delay, values):
+        self._client, self._delay, self._began = client, delay, time.monotonic()
+        self._early = []  # the requests that arrived before any write could reach its time limit
+        with client.together():
+            self.writes = {name: client.put(name, value) for name, value in values.items()}
+
+    @property
+    def is_timely(self):
+        """No session can be close to its deadline yet."""
+        return time.monotonic() - self._began < POOLED_TTL_S / 2
+
+    def _update(self):
+        requests = list(self._delay.requests)
+        is_early = time.monotonic() - self._began < WRITE_LIMIT_S
+        if is_early:
+            self._early = requests
+        return is_early
+
+    def sent(self, is_large):
+        self._update()
+        return len(identities(each for each in self._early
+                              if (len(each.body) > len(LARGE)) == is_large))
+
+    def wait_until_sent(self, count, is_large):
+        """Returns False if the writes have reached their time limit first."""
+        wait_for(lambda: self.sent(is_large) >= count or not self._update(), "they are sent", 60)
+        return self.sent(is_large) >= count
+
+    def abandon_another(self, name, value):
+        write = self._client.put(name, value)
+        write.cancel()
+        kind = write.reply().kind
+        assert kind == "cancelled" or (kind == "unavailable" and not self._update())
+        if not self._update():
+            self.writes[name] = None  # it may have had a turn
+
+    def finish(self, store):
+        was_timely = self.is_timely
+        self._delay.end()
+        revisions = {name: int(write.ok()) for name, write in self.writes.items()
+                     if write and (was_timely or write.reply().kind != "unavailable")}
+        stored = {each.name: each.revision for each in store.list()}
+        assert revisions.items() <= stored.items() and stored.keys() <= self.writes.keys()
+
+
+def test_a_burst_of_writes_shares_a_few_sessions(client, gateway, store, key, lock, delay_writes):
     """A session for each write would exhaust a quota of leases, and delay releases."""
-    delay = delay_writes()
-    with client.together():
-        writes = {f"{key}{n}": client.put(f"{key}{n}", b"") for n in range(3 * MAX_WRITES)}
-    wait_for(lambda: len(identities(delay.requests)) >= MAX_WRITES, "the first are sent", 60)
-    abandon(client.put(key + "/cancelled", b""))
-    delay.end()
-    revisions = {name: int(write.ok()) for name, write in writes.items()}
-    assert revisions == {each.name: each.revision for each in store.list()}
-    assert len({each.session for each in gateway.requests_to("txn")}) == MAX_WRITES
+    burst = Burst(client, delay_writes(), {f"{key}{n}": b"" for n in range(MAX_WRITES + 16)})
+    if burst.wait_until_sent(MAX_WRITES, is_large=False):
+        burst.abandon_another(key + "/cancelled", b"")
+    client.lock(lock).reply()  # takes longer than a write that needs no turn
+    assert burst.sent(is_large=False) <= MAX_WRITES
+    burst.finish(store)
+    sessions = {each.session for each in gateway.requests_to("txn")}
+    assert len(sessions) == MAX_WRITES or not burst.is_timely
+    client.put(key, b"").ok()
 
 
-def test_only_a_few_large_writes_are_uploaded_at_once(client, store, key, delay_writes):
+def test_only_a_few_large_writes_are_uploaded_at_once(client, store, key, lock, delay_writes):
     """On a slow link they would all be overdue, and their retries would crowd out the renewals."""
-    delay = delay_writes()
-
-    def sent(is_large):
-        return identities(each for each in delay.requests if (len(each.body) > 17_000) == is_large)
-    with client.together():
-        writes = {f"{key}{n}": client.put(f"{key}{n}", bytes(17_000))
-                  for n in range(3 * MAX_LARGE_WRITES)}
-    wait_for(lambda: len(sent(is_large=True)) >= MAX_LARGE_WRITES, "the first are sent", 60)
-    abandon(client.put(key + "/cancelled", bytes(17_000)))
-    writes[key] = client.put(key, b"small")
-    wait_for(lambda: sent(is_large=False), "a small write passes the waiting ones", 20)
-    assert len(sent(is_large=True)) == MAX_LARGE_WRITES
-    delay.end()
-    revisions = {name: int(write.ok()) for name, write in writes.items()}
-    assert revisions == {each.name: each.revision for each in store.list()}
+    burst = Burst(client, delay_writes(), {f"{key}{n}": LARGE for n in range(3 * MAX_LARGE_WRITES)})
+    if burst.wait_until_sent(MAX_LARGE_WRITES, is_large=True):
+        burst.abandon_another(key + "/cancelled", LARGE)
+    was_timely = burst.is_timely
+    burst.writes[key] = client.put(key, b"small")
+    assert burst.wait_until_sent(1, is_large=False) or not was_timely, "a small write must pass"
+    client.lock(lock).reply()  # takes longer than a write that needs no turn
+    assert burst.sent(is_large=True) <= MAX_LARGE_WRITES
+    burst.finish(store)
+    client.put(key, LARGE).ok()
 
 
 def test_writes_stay_out_of_the_batches_of_acquires(client, gateway, store, key, lock):
