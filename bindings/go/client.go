@@ -28,7 +28,7 @@ type Client struct {
 	cancel  context.CancelFunc
 	pending sync.WaitGroup // counts acquires in progress, and sessions that aren't deleted yet
 
-	writes, largeWrites chan struct{} // semaphores for the unguarded writes of keys
+	writes, largeWrites chan struct{} // semaphores; see maxWrites and maxLargeWrites
 
 	mutex sync.Mutex
 	idle  map[terms][]*Session // the most recently used one is last

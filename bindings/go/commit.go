@@ -10,8 +10,8 @@ import (
 // exhaust a quota of leases, and take all of maxOpenings, which some releases need.
 const maxWrites = 32
 
-// The limit on those whose values exceed largeWriteBytes. Many concurrent uploads would all be
-// overdue on a low-bandwidth link, and their retries would congest it until the renewals fail.
+// The limit on writes whose values exceed largeWriteBytes, including those of grants. Many uploads
+// would all be overdue on a low-bandwidth link, and their retries would congest it.
 const maxLargeWrites, largeWriteBytes = 4, 16 << 10
 
 var (
@@ -123,6 +123,10 @@ func (g *Grant) beginWrite(ctx context.Context, t Txn) error {
 	case <-g.ctx.Done():
 	case <-ctx.Done():
 	}
+	return g.whyNotWritable(ctx)
+}
+
+func (g *Grant) whyNotWritable(ctx context.Context) error {
 	if !g.Held() {
 		return g.whyNotHeld()
 	}
@@ -141,6 +145,17 @@ func (g *Grant) awaitWrites() {
 // sendGuarded uses the grant's own session, so that the higher seq of the next write keeps an
 // abandoned one from taking effect after it.
 func (g *Grant) sendGuarded(ctx context.Context, t Txn) (map[string]uint64, error) {
+	if t.valueBytes() > largeWriteBytes {
+		select {
+		case g.client.largeWrites <- struct{}{}:
+			defer func() { <-g.client.largeWrites }()
+		case <-g.ctx.Done():
+		case <-ctx.Done():
+		}
+		if err := g.whyNotWritable(ctx); err != nil {
+			return nil, err
+		}
+	}
 	l := g.session.lease
 	known := l.knownTokens()
 	r := g.session.txnRequest(t.body(g.holds, g.published))

@@ -13,8 +13,8 @@ const POOLED_TERMS = { ttlMs: DEFAULT_TTL_MS, minHoldMs: 0 };
 // The limit on a client's concurrent writes, each of which needs a session. A burst would otherwise
 // exhaust a quota of leases, and take all of MAX_OPENINGS, which some releases need.
 const MAX_WRITES = 32;
-// The limit on those whose values exceed LARGE_WRITE_BYTES. Many concurrent uploads would all be
-// overdue on a low-bandwidth link, and their retries would congest it until the renewals fail.
+// The limit on writes whose values exceed LARGE_WRITE_BYTES, including those of grants. Many
+// uploads would all be overdue on a low-bandwidth link, and their retries would congest it.
 const MAX_LARGE_WRITES = 4;
 const LARGE_WRITE_BYTES = 16 << 10;
 
@@ -80,8 +80,17 @@ class PooledWriter {
    * @param {() => Promise<import("./answer.js").Answer>} write
    */
   _inTurn(txn, signal, write) {
-    const run = () => this._turns.run(signal, write);
-    return txn.valueBytes > LARGE_WRITE_BYTES ? this._largeTurns.run(signal, run) : run();
+    return this.limitIfLarge(txn, signal, () => this._turns.run(signal, write));
+  }
+
+  /**
+   * @template T
+   * @param {Txn} txn
+   * @param {import("./abort.js").Scope} signal
+   * @param {() => Promise<T>} write
+   */
+  limitIfLarge(txn, signal, write) {
+    return txn.valueBytes > LARGE_WRITE_BYTES ? this._largeTurns.run(signal, write) : write();
   }
 
   /**
@@ -138,7 +147,7 @@ class GuardedWriter {
    */
   commit(operations, signal) {
     const txn = new Txn(operations, this._grant._holds);
-    return this._inTurn(signal, (scope) => this._send(txn, scope));
+    return this._inTurn(txn, signal, (scope) => this._send(txn, scope));
   }
 
   /**
@@ -148,7 +157,7 @@ class GuardedWriter {
    */
   publish(key, value, signal) {
     const txn = new Txn({ puts: [[key, value]] }, this._grant._holds);
-    return this._inTurn(signal, (scope) => {
+    return this._inTurn(txn, signal, (scope) => {
       const isNew = !this._published.has(key);
       this._published.add(key);
       this.hasPublished = true;
@@ -163,16 +172,19 @@ class GuardedWriter {
   /**
    * Waits for the grant's earlier writes. `write` must take its seq synchronously: after a release,
    * the session may belong to another grant, whose request a higher seq would cancel.
+   * @param {Txn} txn
    * @param {AbortSignal | undefined} signal
    * @param {(scope: import("./abort.js").Scope) => Promise<Revisions>} write
    * @returns {Promise<Revisions>}
    */
-  _inTurn(signal, write) {
-    return scoped([this._grant.signal, signal], (scope) => this._turn.run(scope, () => {
-      this._throwUnlessHeld();
-      scope.throwIfAborted();
-      return write(scope);
-    }));
+  _inTurn(txn, signal, write) {
+    const shared = PooledWriter.of(this._grant._client);
+    return scoped([this._grant.signal, signal], (scope) => this._turn.run(scope,
+      () => shared.limitIfLarge(txn, scope, () => {
+        this._throwUnlessHeld();
+        scope.throwIfAborted();
+        return write(scope);
+      })));
   }
 
   /**

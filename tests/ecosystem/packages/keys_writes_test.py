@@ -354,6 +354,28 @@ def test_only_a_few_large_writes_are_uploaded_at_once(client, store, key, lock, 
     client.put(key, LARGE).ok()
 
 
+def test_the_grants_of_a_client_share_its_limit_on_large_writes(client, store, key, lock,
+                                                                delay_writes):
+    """A grant's write has no time limit, so their retries could congest a slow link for ever."""
+    grants = [client.hold(f"{lock}{n}") for n in range(MAX_LARGE_WRITES + 3)]
+    *first, released, cancelled, waiting = grants
+    delay = delay_writes()
+    writes = {f"{key}{n}": grant.put(f"{key}{n}", LARGE) for n, grant in enumerate(first)}
+    wait_for(lambda: len(identities(delay.requests)) == MAX_LARGE_WRITES, "the first are sent", 60)
+    writes[key] = waiting.put(key, LARGE)
+    unsent = released.put(key + "/released", LARGE)
+    abandon(cancelled.put(key + "/cancelled", LARGE))
+    writes[key + "/small"] = cancelled.put(key + "/small", b"")
+    wait_for(lambda: any(len(each.body) < len(LARGE) for each in delay.requests),
+             "a small write passes the waiting ones", 60)
+    released.release().ok()
+    assert unsent.reply().kind == "lost"
+    assert len(identities(delay.requests)) == MAX_LARGE_WRITES + 1
+    delay.end()
+    revisions = {name: int(write.ok()) for name, write in writes.items()}
+    assert revisions == {each.name: each.revision for each in store.list()}
+
+
 def test_writes_stay_out_of_the_batches_of_acquires(client, gateway, store, key, lock):
     """A client starts batching when four acquires are in flight."""
     grant, delay = client.hold(lock), Delay()

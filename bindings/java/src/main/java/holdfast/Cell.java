@@ -13,6 +13,9 @@ final class Cell {
   // the responses, and each slow response causes retries.
   private static final int MAX_OPENINGS = 64;
   private static final int MAX_BRIEF_REQUESTS = 128; // so that a burst reuses connections
+  // The limit on concurrent large writes of keys, including those of grants. Many uploads would all
+  // be overdue on a low-bandwidth link, and their retries would congest it.
+  private static final int MAX_LARGE_WRITES = 4;
 
   static {
     // Preload classes. Loading a class from a directory needs a file descriptor, and if none is
@@ -33,6 +36,7 @@ final class Cell {
   final Router router;
   final Renewer renewer;
   final Log log;
+  final AsyncSemaphore largeWrites = new AsyncSemaphore(MAX_LARGE_WRITES);
 
   /** Completes Grant.lost(), with the context class loader of the client's creator. */
   final Executor losses = Threads.withCallersLoader(Loop.LOSSES);

@@ -5,7 +5,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Supplier;
 
 /**
  * Commits a client's transactions, each in a pooled session. It never retries in another session,
@@ -15,13 +14,8 @@ final class ClientWriter implements Keys.Writer {
   // The limit on a client's concurrent writes, each of which needs a session. A burst would
   // otherwise exhaust a quota of leases, and take all of MAX_OPENINGS, which some releases need.
   private static final int MAX_WRITES = 32;
-  // The limit on those whose values exceed LARGE_WRITE_BYTES. Many concurrent uploads would all be
-  // overdue on a low-bandwidth link, and their retries would congest it until the renewals fail.
-  private static final int MAX_LARGE_WRITES = 4;
-  private static final int LARGE_WRITE_BYTES = 16 << 10;
 
   private final AsyncSemaphore turns = new AsyncSemaphore(MAX_WRITES);
-  private final AsyncSemaphore largeTurns = new AsyncSemaphore(MAX_LARGE_WRITES);
   private final Cell cell;
   private final Pool pool;
   private final Scope clientScope;
@@ -42,12 +36,9 @@ final class ClientWriter implements Keys.Writer {
   }
 
   private CompletableFuture<Answer> inTurn(Commit commit, Scope call) {
-    return cell.within(Cell.OPEN_WITHIN_MS, call).run(untilSession -> {
-      Supplier<CompletableFuture<Answer>> run =
-          () -> turns.run(untilSession, () -> write(commit, untilSession, call));
-      return commit.valueBytes() > LARGE_WRITE_BYTES
-          ? largeTurns.run(untilSession, run) : run.get();
-    });
+    return cell.within(Cell.OPEN_WITHIN_MS, call).run(untilSession ->
+        commit.limitIfLarge(cell, untilSession,
+            () -> turns.run(untilSession, () -> write(commit, untilSession, call))));
   }
 
   private CompletableFuture<Answer> write(Commit commit, Scope untilSession, Scope call) {

@@ -11,9 +11,12 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Supplier;
 
 /** A validated copy of a transaction. The caller's thread encodes it, and the loop sends it. */
 final class Commit {
+  private static final int LARGE_BYTES = 16 << 10; // of values
+
   private final List<List<String>> compares = new ArrayList<>();
   private final Map<String, Json.Encoded> puts = new LinkedHashMap<>();
   private final List<String> deletes;
@@ -49,8 +52,9 @@ final class Commit {
     KeyLimits.checkTxnBytes(bytes);
   }
 
-  int valueBytes() {
-    return valueBytes;
+  CompletableFuture<Answer> limitIfLarge(
+      Cell cell, Scope scope, Supplier<CompletableFuture<Answer>> write) {
+    return valueBytes > LARGE_BYTES ? cell.largeWrites.run(scope, write) : write.get();
   }
 
   boolean isEmpty() {

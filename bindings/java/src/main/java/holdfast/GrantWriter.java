@@ -33,13 +33,13 @@ final class GrantWriter implements Keys.Writer {
   @Override
   public Map<String, Long> commit(Txn txn) throws HoldfastException, InterruptedException {
     var commit = new Commit(txn, holds);
-    return commit.await(call -> inTurn(call, scope -> send(commit, scope)));
+    return commit.await(call -> inTurn(commit, call, scope -> send(commit, scope)));
   }
 
   /** Commits a transaction that puts this key, and attaches the key to the grant's lease. */
   void publish(String key, Txn put) throws HoldfastException, InterruptedException {
     var commit = new Commit(put, holds);
-    commit.await(call -> inTurn(call, scope -> {
+    commit.await(call -> inTurn(commit, call, scope -> {
       hasPublished = true;
       boolean isNew = published.add(key);
       return send(commit, scope).thenApply(answer -> {
@@ -61,10 +61,10 @@ final class GrantWriter implements Keys.Writer {
   }
 
   private CompletableFuture<Answer> inTurn(
-      Scope call, Function<Scope, CompletableFuture<Answer>> send) {
+      Commit commit, Scope call, Function<Scope, CompletableFuture<Answer>> send) {
     return new Scope(call, untilRelease, session.lease.scope)
-        .run(scope -> turns.run(scope, () -> grant.held()
-            ? send.apply(scope) : CompletableFuture.failedFuture(RELEASED)))
+        .run(scope -> turns.run(scope, () -> commit.limitIfLarge(session.lease.cell, scope,
+            () -> grant.held() ? send.apply(scope) : CompletableFuture.failedFuture(RELEASED))))
         .handle(this::outcomeOf).thenCompose(Function.identity());
   }
 
