@@ -147,7 +147,7 @@ def test_a_grants_write_that_stays_blocked_warns_once(connect_all, gateways, sto
 
     def warnings():
         return [client.warnings("has been retried for 30 s") for client in clients]
-    wait_for(lambda: any(warnings()), "a client warns", 60)
+    wait_for(lambda: any(warnings()), lambda: f"one of {clients} warns", 60)
     assert time.monotonic() - began > 29
     wait_for(lambda: all(warnings()), lambda: f"{clients} warn", 60)
     for gateway in gateways.values():
