@@ -139,7 +139,7 @@ def test_a_write_is_retried_beyond_its_sessions_deadline(connect_all, gateways, 
 def test_a_grants_write_that_stays_blocked_warns_once(connect_all, gateways, store, prefix):
     """Renewals succeed while the disks are nearly full, so the grant never ends the write."""
     clients = connect_all(lambda language: gateways[language].address)
-    grants = [client.hold(prefix + client.language, ttl=10_000) for client in clients]
+    grants = [client.hold(prefix + client.language) for client in clients]
     for gateway in gateways.values():
         gateway.intercept("txn", lambda *_: DISKS_FULL)
     began = time.monotonic()
