@@ -18,12 +18,19 @@ const (
 	// because the others may be hung. It is then at most lastAttemptsEvery.
 	lastAttemptTakes  = time.Second
 	lastAttemptsEvery = 600 * time.Millisecond
+	// For recoveryLasts after a delay last took effect, a retry over TLS waits for a multiple of the
+	// latest response time, up to a multiple of the attempt timeout.
+	recoveryLasts         = time.Minute
+	recoveryResponseTimes = 4
+	recoveryTimeouts      = 5
 )
 
 // outageDelay is the longest retry delay of a client's requests since the cell last responded.
 // Requests inherit it. Otherwise a loop that starts new requests, as Lead does, would reset it.
 type outageDelay struct {
-	delayedAt atomic.Int64 // when a delay last took effect
+	delayedAt    atomic.Int64 // when a delay last took effect
+	responseTime atomic.Int64 // of the latest response; it counts for delayLasts
+	respondedAt  atomic.Int64
 
 	mutex    sync.Mutex
 	delay    time.Duration
@@ -57,10 +64,34 @@ func (o *outageDelay) noteAnswer(isTimely bool) {
 
 func (o *outageDelay) endAll() { o.noteAnswer(true) }
 
+// noteResponseTime ignores long polls, which the node may have held for any part of the wait.
+func (o *outageDelay) noteResponseTime(sent, wait time.Duration) {
+	if wait <= shortWait {
+		at := now()
+		o.responseTime.Store(int64(at - sent - wait))
+		o.respondedAt.Store(int64(at))
+	}
+}
+
 // isRecent reports whether the cell may still be recovering, and can't spare a handshake.
-func (o *outageDelay) isRecent() bool {
-	at := time.Duration(o.delayedAt.Load())
-	return at != 0 && now() < at+delayLasts
+func (o *outageDelay) isRecent() bool { return isWithin(&o.delayedAt, delayLasts) }
+
+// isWithin reports whether an event has happened in the last d.
+func isWithin(event *atomic.Int64, d time.Duration) bool {
+	at := time.Duration(event.Load())
+	return at != 0 && now() < at+d
+}
+
+// recoveryDelay returns how long the retry of an attempt at t waits for a cell that is slow after
+// an outage, or 0. If every attempt is overdue, the handshakes of the first retries alone can keep
+// the cell that slow.
+func (o *outageDelay) recoveryDelay(t target, ttl time.Duration) time.Duration {
+	delay, timeout := recoveryResponseTimes*time.Duration(o.responseTime.Load()), attemptTimeout(ttl)
+	if delay <= timeout || !t.usesTLS() || !isWithin(&o.delayedAt, recoveryLasts) ||
+		!isWithin(&o.respondedAt, delayLasts) {
+		return 0
+	}
+	return shorter(delay, recoveryTimeouts*timeout)
 }
 
 // backoff slows down the retries of one request in an outage. Each retry may cost a node a TLS
@@ -92,12 +123,14 @@ func (r *race) backOff(t *attempt, isOverdue bool) {
 	if isFirstRetry {
 		b.delay = least
 	}
-	if b.delay <= timeout {
-		return
+	if b.delay > timeout {
+		r.cell.delay.delayedAt.Store(int64(now()))
+		b.until = t.sent + jitter(b.delay)
 	}
-	r.cell.delay.delayedAt.Store(int64(now()))
-	b.until = t.sent + jitter(b.delay)
-	if limit, isLimited := r.caller.Deadline(); isLimited {
+	if delay := r.cell.delay.recoveryDelay(t.target, r.ttl); delay > 0 {
+		b.until = longer(b.until, shorter(now(), t.sent+t.wait)+delay)
+	}
+	if limit, isLimited := r.caller.Deadline(); isLimited && b.until != 0 {
 		endsAt, majority := now()+timeUntil(limit), time.Duration(len(r.cell.targets(nil))/2+1)
 		soon := t.sent + shorter(lastAttemptsEvery, (endsAt-t.sent)/2)
 		b.until = shorter(b.until, longer(endsAt-majority*lastAttemptTakes, soon))

@@ -202,6 +202,12 @@ func (l *lease) holds(token uint64) bool {
 	return l.errLocked(now()) == nil && l.tokens[token]
 }
 
+func (l *lease) holdsAny() bool {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	return len(l.tokens) > 0
+}
+
 // knows reports whether the token was returned to the application, even if the lease has ended.
 func (l *lease) knows(token uint64) bool {
 	l.mutex.Lock()

@@ -11,6 +11,8 @@ const (
 	batchPath  = "/v1/renew"
 	probeEvery = 10 * time.Second
 	maxStrikes = 3
+	// Within this many attempt timeouts of the lease's deadline, retry twice as fast.
+	hurryWithinTimeouts = 4
 )
 
 // renewal is one attempt of the renewer: a batch, or a single request for one lease.
@@ -25,6 +27,7 @@ type renewal struct {
 	currentUntil         time.Duration // when it is overdue, or the backoff after its failure ends
 	isOverdue            bool
 	hasEnded             bool
+	isUnconnected        bool // it failed before it had a connection
 	hangUp               context.CancelFunc
 }
 
@@ -55,14 +58,14 @@ func (r *renewer) start(t *renewal) {
 	switch first := t.entries[0]; {
 	case first.attempts == 0:
 		t.currentUntil = t.sent + t.attemptTimeout
-	case first.deadline-t.sent < 4*t.attemptTimeout: // near the deadline, retry twice as fast
+	case first.deadline-t.sent < hurryWithinTimeouts*t.attemptTimeout:
 		t.currentUntil = t.sent + jitter(t.attemptTimeout/2)
 	default:
 		t.currentUntil = t.sent + jitter(t.attemptTimeout)
 	}
 	if !t.isProbe {
 		for _, e := range t.entries {
-			e.attempts, e.last, e.notBefore = e.attempts+1, t.target, t.currentUntil
+			e.attempts, e.latest, e.notBefore = e.attempts+1, t, t.currentUntil
 		}
 	}
 	var ctx context.Context
@@ -110,12 +113,13 @@ func (t *renewal) send(ctx context.Context) (unsettled []*entry, err error) {
 }
 
 func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
-	t.hasEnded = true
+	t.hasEnded, t.isUnconnected = true, err != nil && isUnconnected(err)
 	isAnswered := len(unsettled) < len(t.entries)
 	if isAnswered {
 		r.answeredAt, r.silent = now(), false
 		r.cell.budget.noteAnswer(!t.isOverdue)
 		r.cell.delay.noteAnswer(!t.isOverdue)
+		r.cell.delay.noteResponseTime(t.sent, 0)
 		if r.cell.noteAnswer(t.target, t.sent, true) && t.pool == &r.pool {
 			r.connected = t.target
 		}
@@ -138,7 +142,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	}
 	for _, e := range unsettled {
 		if e.notBefore = againAt; needsSingles {
-			e.last = target{}
+			e.latest = nil
 		}
 	}
 	r.scanByLocked(againAt)

@@ -46,8 +46,8 @@ type renewer struct {
 type entry struct {
 	lease *lease
 	schedule
-	attempts  int    // attempts since the lease was last extended
-	last      target // the address of the latest such attempt
+	attempts  int      // attempts since the lease was last extended
+	latest    *renewal // the latest such attempt, or nil
 	notBefore time.Duration
 }
 
@@ -63,10 +63,17 @@ func newRenewer(c *cell, credentials *credentials) *renewer {
 func (e *entry) refresh(at time.Duration) bool {
 	fresh, isAlive := e.lease.scheduleAt(at)
 	if fresh.sent != e.sent {
-		e.attempts, e.last = 0, target{}
+		e.attempts, e.latest = 0, nil
 	}
 	e.schedule = fresh
 	return isAlive
+}
+
+func (e *entry) lastTarget() target {
+	if e.latest == nil {
+		return target{}
+	}
+	return e.latest.target
 }
 
 func (e *entry) isNearlyDue(at time.Duration) bool {
@@ -160,6 +167,8 @@ func (r *renewer) scan() {
 		}
 		if r.reliesOnPolls(e, at) {
 			wakeAt(e.pollOverdueAt)
+		} else if until := r.recoveryDelayEnd(e); at < until {
+			wakeAt(until)
 		} else if at >= e.renewAt && at >= e.notBefore {
 			r.due = append(r.due, e)
 		} else if e.isNearlyDue(at) {
@@ -179,8 +188,19 @@ func (r *renewer) scan() {
 // reliesOnPolls reports whether a waiter's renewal needn't be retried yet: its polls extend the
 // lease, but the renewer gets no responses, probably because handshakes are slow.
 func (r *renewer) reliesOnPolls(e *entry, at time.Duration) bool {
-	return at < e.pollOverdueAt && e.last != (target{}) && e.last.usesTLS() &&
+	return at < e.pollOverdueAt && e.latest != nil && e.latest.usesTLS() &&
 		time.Duration(r.pool.answeredAt.Load()) < e.sent
+}
+
+// recoveryDelayEnd returns the time before which the lease's renewal isn't retried, because the
+// cell is slow after an outage. A lease that holds a lock never waits (G11), and no lease does
+// near its deadline.
+func (r *renewer) recoveryDelayEnd(e *entry) time.Duration {
+	if e.latest == nil || e.latest.isUnconnected || e.lease.holdsAny() {
+		return 0
+	}
+	return shorter(e.latest.sent+r.cell.delay.recoveryDelay(e.latest.target, e.lease.ttl),
+		e.deadline-hurryWithinTimeouts*attemptTimeout(e.lease.ttl))
 }
 
 func (r *renewer) startDue() {
@@ -190,7 +210,7 @@ func (r *renewer) startDue() {
 			r.due = r.due[1:]
 			continue
 		}
-		t := &renewal{target: r.choose(first.last), pool: &r.pool, entries: []*entry{first}}
+		t := &renewal{target: r.choose(first.lastTarget()), pool: &r.pool, entries: []*entry{first}}
 		if first.attempts == 0 && r.connected == (target{}) && t.usesTLS() {
 			r.borrowConnection(t)
 		}

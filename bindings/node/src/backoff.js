@@ -3,7 +3,7 @@
 "use strict";
 
 const { now } = require("./clock.js");
-const { FIRST_PAUSE_MS, attemptTimeoutMs, jitter } = require("./pace.js");
+const { FIRST_PAUSE_MS, SHORT_WAIT_MS, attemptTimeoutMs, jitter } = require("./pace.js");
 
 const LONGEST_DELAY_MS = 8000;
 // How long after a failed attempt other requests inherit its delay. It exceeds LONGEST_DELAY_MS.
@@ -14,6 +14,11 @@ const USUAL_FAILOVER_MS = 1000;
 // the others may be hung. It is then at most LAST_ATTEMPTS_EVERY_MS.
 const LAST_ATTEMPT_TAKES_MS = 1000;
 const LAST_ATTEMPTS_EVERY_MS = 600;
+// For RECOVERY_LASTS_MS after a delay last took effect, a retry over TLS waits for a multiple of
+// the latest response time, up to a multiple of the attempt timeout.
+const RECOVERY_LASTS_MS = 60000;
+const RECOVERY_RESPONSE_TIMES = 4;
+const RECOVERY_TIMEOUTS = 5;
 
 /**
  * The longest retry delay of a client's requests since the cell last responded. Requests inherit
@@ -27,6 +32,8 @@ class OutageDelay {
     this.delayedAt = -Infinity;
     this._delayMs = 0;
     this._raisedAt = -Infinity;
+    this._responseMs = 0; // of the latest response; it counts for DELAY_LASTS_MS
+    this._respondedAt = -Infinity;
   }
 
   /**
@@ -47,6 +54,30 @@ class OutageDelay {
   onAnswer(isTimely) {
     this._delayMs = 0;
     if (isTimely) this.endAll();
+  }
+
+  /**
+   * Ignores long polls, which the node may have held for any part of the wait.
+   * @param {import("./connections.js").Attempt} attempt
+   */
+  noteResponseTime({ sent, waitMs }) {
+    if (waitMs > SHORT_WAIT_MS) return;
+    this._respondedAt = now();
+    this._responseMs = this._respondedAt - sent - waitMs;
+  }
+
+  /**
+   * Returns how long the retry of an attempt at the target waits for a cell that is slow after an
+   * outage, or 0. If every attempt is overdue, the handshakes of the first retries alone can keep
+   * the cell that slow.
+   * @param {import("./endpoint.js").Target} target
+   * @param {number} timeoutMs the attempt timeout
+   */
+  recoveryDelayMs(target, timeoutMs) {
+    const delayMs = RECOVERY_RESPONSE_TIMES * this._responseMs;
+    const applies = delayMs > timeoutMs && target.endpoint.hasTls &&
+      now() < this.delayedAt + RECOVERY_LASTS_MS && now() < this._respondedAt + DELAY_LASTS_MS;
+    return applies ? Math.min(delayMs, RECOVERY_TIMEOUTS * timeoutMs) : 0;
   }
 
   /** True if the cell may still be recovering, and can't spare a handshake. */
@@ -84,7 +115,7 @@ class Backoff {
    * @param {boolean} isOverdue
    * @param {number} addresses how many the client has
    */
-  double({ sent, isHinted }, isOverdue, addresses) {
+  double({ target, sent, waitMs, isHinted }, isOverdue, addresses) {
     const { ttlMs, frees } = this._request;
     if (isHinted || (frees && now() < frees.deadline)) return;
     const timeoutMs = attemptTimeoutMs(ttlMs);
@@ -98,11 +129,16 @@ class Backoff {
     // An inherited delay may be from an outage that has ended, so the first retry neither waits for
     // it nor doubles it. Otherwise each new request would double the shared delay at once.
     if (isFirstRetry) this._delayMs = leastMs;
-    if (this._delayMs <= timeoutMs) return;
-    this._shared.delayedAt = now();
+    let until = -Infinity;
+    if (this._delayMs > timeoutMs) {
+      this._shared.delayedAt = now();
+      until = sent + jitter(this._delayMs);
+    }
+    const recoveryMs = this._shared.recoveryDelayMs(target, timeoutMs);
+    if (recoveryMs > 0) until = Math.max(until, Math.min(now(), sent + waitMs) + recoveryMs);
     const lastFrom = this._limit - (Math.floor(addresses / 2) + 1) * LAST_ATTEMPT_TAKES_MS;
     const soon = sent + Math.min(LAST_ATTEMPTS_EVERY_MS, (this._limit - sent) / 2);
-    this.until = Math.min(sent + jitter(this._delayMs), Math.max(lastFrom, soon));
+    this.until = Math.min(until, Math.max(lastFrom, soon));
   }
 
   /** Starts over. The jitter keeps all requests from retrying at once. */

@@ -38,7 +38,7 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
  * @property {() => void} hangUp
  * @property {() => void} unref lets the process exit without the response
  * @property {boolean} hasMissed it is overdue, or has failed
- * @property {boolean} isLongWait it is a long poll, which the node holds open
+ * @property {number} waitMs how long the node may hold it open
  * @property {boolean} isHinted it went to the leader hint instead of the preferred address
  * @property {boolean} isBatch it carries several changes
  * @property {number} users how many requests still want its response
@@ -141,7 +141,7 @@ class Connections {
     });
     /** @type {Attempt} */
     const attempt = {
-      target, sent, response, hangUp, unref, hasMissed: false, isLongWait: false, isHinted: false,
+      target, sent, response, hangUp, unref, hasMissed: false, waitMs: 0, isHinted: false,
       isBatch: false, users: 1, receivedAt: -Infinity,
     };
     this.attempts.add(attempt);

@@ -125,6 +125,7 @@ class Race {
    */
   follow(attempt, response) {
     this._beginAfter(this._waitMs + this._uploadMs + this._patienceMs(attempt));
+    attempt.waitMs = Math.max(attempt.waitMs, this._waitMs); // a batch has several requests
     this._underWay.add(this._latest = attempt);
     response.then((got) => (got ? this._onResponse(attempt, got) : this._onRefusedBatch(attempt)))
       .catch((error) => this._onFailure(attempt, error));
@@ -207,7 +208,6 @@ class Race {
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
     const attempt = followsHint(this._request) && !this._latest ? router.sendFirst(this._message())
       : router.connections.send(router.choose(previous && previous.target), this._message());
-    attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
     this.follow(attempt, attempt.response);
   }
 
@@ -366,7 +366,7 @@ class Race {
     // Another copy of a page of keys would slow down the next page.
     const readsKeys = this._request.isAboutKeys && !this._request.body;
     for (const attempt of this._underWay) {
-      if (attempt.isLongWait || readsKeys) attempt.hangUp();
+      if (attempt.waitMs > SHORT_WAIT_MS || readsKeys) attempt.hangUp();
       else this._router.keepDetached(attempt);
     }
   }

@@ -8,7 +8,7 @@
 const { setTimeout: setTimeoutOfLoading } = require("node:timers");
 const { BadStatus, readAnswer, readBatch } = require("./answer.js");
 const { now } = require("./clock.js");
-const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
+const { Connections, HungUp, isUnconnected, lacksDescriptors } = require("./connections.js");
 const { hasCode } = require("./errors.js");
 const { jitter, pauseMs } = require("./pace.js");
 
@@ -48,6 +48,7 @@ const YIELD_FOR_TIMEOUTS = 10;
  * @property {boolean} isProbe an extra attempt that connects or tests for batch support; never
  *   current
  * @property {boolean} [isAnswered] if true, its backoff delays only its own leases
+ * @property {boolean} [isUnconnected] it failed before it had a connection
  * @property {number} attemptTimeout
  * @property {number} misses the number of earlier attempts for its first lease
  * @property {number} until when it becomes overdue, or the backoff after its failure ends
@@ -202,7 +203,9 @@ class Renewer {
       // A lease that joined a failing batch will be late too.
       if (lease.lock && (isLate || lease.misses > 1)) atRisk.push(lease.lock);
       if (renewal && this._current.has(renewal)) continue;
+      const delayEnd = this._recoveryDelayEnd(lease);
       if (this._reliesOnPolls(lease, at)) next = Math.min(next, lease.pollOverdueAt);
+      else if (at < delayEnd) next = Math.min(next, delayEnd);
       else if (at >= renewAt) this._due.push(lease);
       else if (at >= (sent + renewAt) / 2) this._nearlyDue.push(lease);
     }
@@ -220,6 +223,18 @@ class Renewer {
   _reliesOnPolls({ pollOverdueAt, renewal, sent }, at) {
     return at < pollOverdueAt && !!renewal && renewal.attempt.target.endpoint.hasTls &&
       this._connections.servedAt < sent;
+  }
+
+  /**
+   * Returns the time before which the lease's renewal isn't retried, because the cell is slow after
+   * an outage. A lease that holds a lock never waits (G11), and no lease does near its deadline.
+   * @param {Lease} lease
+   */
+  _recoveryDelayEnd({ renewal, tokens, deadline, attemptTimeout }) {
+    if (!renewal || renewal.isUnconnected || tokens.size > 0) return -Infinity;
+    const { target, sent } = renewal.attempt;
+    return Math.min(sent + this._router.delay.recoveryDelayMs(target, attemptTimeout),
+      deadline - HURRY_WITHIN_TIMEOUTS * attemptTimeout);
   }
 
   _startRenewals() {
@@ -350,6 +365,7 @@ class Renewer {
   _onFailure(renewal, error) {
     const { attempt, leases, isBatch, isProbe } = renewal;
     if (isProbe || error instanceof HungUp || this._isClosed) return;
+    renewal.isUnconnected = isUnconnected(error);
     if (renewal.isAnswered === undefined) for (const lease of leases) lease.failure = error;
     this._router.onFailure(attempt, error, renewal.connections);
     this._noteMiss(renewal);

@@ -9,7 +9,7 @@ const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
 const { unavailable } = require("./errors.js");
 const { LeaderHint } = require("./hint.js");
 const { Outage } = require("./outage.js");
-const { RetryBudget } = require("./pace.js");
+const { RetryBudget, SHORT_WAIT_MS } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
 // While a request other than a poll can't get a file descriptor, waiters' short polls are sent only
@@ -153,9 +153,11 @@ class Router {
    * @param {boolean} hasRenewed only a node that has renewed a lease becomes the preferred one
    * @returns {boolean} true if the attempt's target has become the preferred address
    */
-  onAnswer({ target, sent, hasMissed, isHinted, isBatch }, hasRenewed) {
+  onAnswer(attempt, hasRenewed) {
+    const { target, sent, hasMissed, isHinted, isBatch } = attempt;
     if (isBatch) this.connections.servedAt = now(); // a batch's status doesn't show that
     this.delay.onAnswer(!hasMissed);
+    this.delay.noteResponseTime(attempt);
     this._isSilent = false;
     if (!hasMissed) this._budget.earn(); // only timely responses earn a retry
     this.lastFailure = undefined;
@@ -229,7 +231,7 @@ class Router {
     this._shortageEndsAt = now() + SHORTAGE_LASTS_MS;
     this.connections.closeIdle();
     for (const attempt of this.connections.attempts) {
-      if (attempt.hasMissed || attempt.isLongWait) attempt.hangUp();
+      if (attempt.hasMissed || attempt.waitMs > SHORT_WAIT_MS) attempt.hangUp();
     }
   }
 }

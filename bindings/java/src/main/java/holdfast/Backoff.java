@@ -51,13 +51,20 @@ final class Backoff {
     if (isFirstRetry) {
       delayMs = leastMs;
     }
+    long sentMs = attempt.sentMs;
+    long endMs = Long.MIN_VALUE;
     if (delayMs > timeoutMs) {
       shared.delayedAtMs = Clock.nowMs();
-      long sentMs = attempt.sentMs;
-      long lastFromMs = limitMs - (addresses / 2 + 1) * LAST_ATTEMPT_TAKES_MS;
-      long soonMs = sentMs + Math.min(LAST_ATTEMPTS_EVERY_MS, limitMs / 2 - sentMs / 2);
-      untilMs = Math.min(sentMs + Pace.jitter((long) delayMs), Math.max(lastFromMs, soonMs));
+      endMs = sentMs + Pace.jitter((long) delayMs);
     }
+    long recoveryMs = shared.recoveryDelayMs(attempt.target, timeoutMs);
+    if (recoveryMs > 0) {
+      long sinceMs = Math.min(Clock.nowMs(), sentMs + attempt.request.waitMs);
+      endMs = Math.max(endMs, sinceMs + recoveryMs);
+    }
+    long lastFromMs = limitMs - (addresses / 2 + 1) * LAST_ATTEMPT_TAKES_MS;
+    long soonMs = sentMs + Math.min(LAST_ATTEMPTS_EVERY_MS, limitMs / 2 - sentMs / 2);
+    untilMs = Math.min(endMs, Math.max(lastFromMs, soonMs));
   }
 
   /** Starts over. The jitter keeps all requests from retrying at once. */

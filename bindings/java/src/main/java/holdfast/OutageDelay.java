@@ -11,6 +11,11 @@ import java.util.Set;
 final class OutageDelay {
   // How long after a failed attempt other requests inherit its delay. It exceeds the longest delay.
   private static final long DELAY_LASTS_MS = 10_000;
+  // For RECOVERY_LASTS_MS after a delay last took effect, a retry over TLS waits for a multiple of
+  // the latest response time, up to a multiple of the attempt timeout.
+  private static final long RECOVERY_LASTS_MS = 60_000;
+  private static final int RECOVERY_RESPONSE_TIMES = 4;
+  private static final int RECOVERY_TIMEOUTS = 5;
 
   /** Those with a delay. */
   final Set<Backoff> backoffs = new LinkedHashSet<>();
@@ -20,6 +25,8 @@ final class OutageDelay {
 
   private double delayMs;
   private long raisedAtMs;
+  private long responseMs; // of the latest response; it counts for DELAY_LASTS_MS
+  private long respondedAtMs;
 
   /** Returns the longer of the given and the shared delay, and makes it the shared one. */
   double raise(double ms) {
@@ -37,6 +44,27 @@ final class OutageDelay {
     if (isTimely) {
       endAll();
     }
+  }
+
+  /** Ignores long polls, which the node may have held for any part of the wait. */
+  void noteResponseTime(Attempt attempt) {
+    if (!attempt.request.isLongWait()) {
+      respondedAtMs = Clock.nowMs();
+      responseMs = respondedAtMs - attempt.sentMs - attempt.request.waitMs;
+    }
+  }
+
+  /**
+   * Returns how long the retry of an attempt at the target waits for a cell that is slow after an
+   * outage, or 0. If every attempt is overdue, the handshakes of the first retries alone can keep
+   * the cell that slow.
+   */
+  long recoveryDelayMs(Endpoint.Target target, long attemptTimeoutMs) {
+    long ms = RECOVERY_RESPONSE_TIMES * responseMs;
+    boolean applies = ms > attemptTimeoutMs && target.endpoint().usesTls()
+        && Clock.nowMs() < delayedAtMs + RECOVERY_LASTS_MS
+        && Clock.nowMs() < respondedAtMs + DELAY_LASTS_MS;
+    return applies ? Math.min(ms, RECOVERY_TIMEOUTS * attemptTimeoutMs) : 0;
   }
 
   /** True if the cell may still be recovering, and can't spare a handshake. */

@@ -284,7 +284,7 @@ final class Race {
   }
 
   /** True if an attempt failed before it had a connection, as when that is refused. */
-  private static boolean isUnconnected(Throwable error) {
+  static boolean isUnconnected(Throwable error) {
     return error != null && (error instanceof ConnectException
         || error instanceof UnknownHostException || Transport.lacksDescriptors(error)
         || isUnconnected(error.getCause()));

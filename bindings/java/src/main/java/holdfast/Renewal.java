@@ -7,7 +7,7 @@ import java.util.Set;
 /** One attempt to renew one or more leases. */
 final class Renewal {
   // Within this many attempt timeouts of the lease's deadline, retry twice as fast.
-  private static final int HURRY_WITHIN_TIMEOUTS = 4;
+  static final int HURRY_WITHIN_TIMEOUTS = 4;
 
   final Connections connections; // the renewer's own, unless the attempt borrows a connection
   final List<Lease> leases;
@@ -32,6 +32,9 @@ final class Renewal {
    * concurrent renewals, so its backoff doesn't delay other leases.
    */
   boolean isAnswered;
+
+  /** True if the attempt failed before it had a connection. */
+  boolean isUnconnected;
 
   private final List<Set<String>> tokens; // each lease's tokens when the attempt was sent
 

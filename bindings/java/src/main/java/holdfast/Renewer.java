@@ -180,8 +180,11 @@ final class Renewer {
       if (lease.lock != null && (isLate || lease.misses > 1)) {
         atRisk.add(lease.lock);
       }
+      long delayEndMs = recoveryDelayEndMs(lease);
       if (reliesOnPolls(lease, nowMs)) {
         nextMs = Math.min(nextMs, lease.pollOverdueAtMs);
+      } else if (nowMs < delayEndMs) {
+        nextMs = Math.min(nextMs, delayEndMs);
       } else if (nowMs >= (lease.sentMs + lease.renewAtMs) / 2
           && !current.contains(lease.renewal)) {
         (isDue ? due : nearlyDue).add(lease);
@@ -204,6 +207,20 @@ final class Renewer {
     return nowMs < lease.pollOverdueAtMs && lease.renewal != null
         && lease.renewal.attempt.target.endpoint().usesTls()
         && !connections.hasServedSince(lease.sentMs);
+  }
+
+  /**
+   * Returns the time before which the lease's renewal isn't retried, because the cell is slow after
+   * an outage. A lease that holds a lock never waits (G11), and no lease does near its deadline.
+   */
+  private long recoveryDelayEndMs(Lease lease) {
+    if (lease.renewal == null || lease.renewal.isUnconnected || !lease.tokens.isEmpty()) {
+      return Long.MIN_VALUE;
+    }
+    Attempt attempt = lease.renewal.attempt;
+    return Math.min(
+        attempt.sentMs + router.delay.recoveryDelayMs(attempt.target, lease.attemptTimeoutMs),
+        lease.deadlineMs() - Renewal.HURRY_WITHIN_TIMEOUTS * lease.attemptTimeoutMs);
   }
 
   private void startRenewals() {
@@ -337,6 +354,7 @@ final class Renewer {
           .forEach(lease -> lease.renewal = null);
       wakeBy(0);
     } else if (!renewal.isProbe && error != Attempt.HUNG_UP) {
+      renewal.isUnconnected = Race.isUnconnected(error);
       router.onFailure(attempt, error, renewal.connections);
       noteMiss(renewal);
       pause(renewal);

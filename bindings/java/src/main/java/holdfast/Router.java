@@ -178,6 +178,7 @@ final class Router {
       connections.noteServed(); // a batch's status doesn't show that
     }
     delay.onAnswer(!attempt.hasMissed);
+    delay.noteResponseTime(attempt);
     isSilent = false;
     hasMetOtherCell = false;
     lastFailure = null;
