@@ -202,10 +202,12 @@ func (l *lease) holds(token uint64) bool {
 	return l.errLocked(now()) == nil && l.tokens[token]
 }
 
-func (l *lease) holdsAny() bool {
+// isReplaceable reports whether the lease holds no lock, and a Client would open another after its
+// loss. A Session has only one lease.
+func (l *lease) isReplaceable() bool {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	return len(l.tokens) > 0
+	return l.forOneHold && len(l.tokens) == 0
 }
 
 // knows reports whether the token was returned to the application, even if the lease has ended.

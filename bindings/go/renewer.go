@@ -193,10 +193,9 @@ func (r *renewer) reliesOnPolls(e *entry, at time.Duration) bool {
 }
 
 // recoveryDelayEnd returns the time before which the lease's renewal isn't retried, because the
-// cell is slow after an outage. A lease that holds a lock never waits (G11), and no lease does
-// near its deadline.
+// cell is slow after an outage. No lease waits near its deadline.
 func (r *renewer) recoveryDelayEnd(e *entry) time.Duration {
-	if e.latest == nil || e.latest.isUnconnected || e.lease.holdsAny() {
+	if e.latest == nil || e.latest.isUnconnected || !e.lease.isReplaceable() {
 		return 0
 	}
 	return shorter(e.latest.sent+r.cell.delay.recoveryDelay(e.latest.target, e.lease.ttl),

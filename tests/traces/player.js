@@ -112,6 +112,7 @@ dns.lookup = async (host) => addresses[host].map((address) => ({ address }));
 const [, , source] = process.argv;
 const { Scope } = require(`${source}/abort.js`);
 const { Client } = require(`${source}/client.js`);
+const { Lease } = require(`${source}/lease.js`);
 
 let client;
 const calls = new Map();
@@ -160,6 +161,8 @@ const COMMANDS = {
   confirm: ({ cell }) => void client._cell.confirm(cell, new Scope()),
   start: ({ requests }) => requests.forEach(ask),
   lock: ({ names, ttlMs }) => names.forEach((name) => lock(name, ttlMs)),
+  session: ({ name, ttlMs }) =>
+    reportEnd(name, Lease.open(client._cell, { ttlMs, minHoldMs: 0 }, client._cell.signal)),
   release({ name }) {
     const grant = grants.get(name);
     grants.delete(name);

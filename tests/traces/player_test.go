@@ -90,6 +90,8 @@ func (p *player) obey(c command) {
 			go p.lock(p.newCall(name), name, milliseconds(c.TTLMs))
 			settle()
 		}
+	case "session":
+		go p.openSession(p.newCall(c.Name), c)
 	case "release":
 		go p.release(c.Name)
 	case "leader":
@@ -176,6 +178,11 @@ func (p *player) lock(ctx context.Context, name string, ttl time.Duration) {
 	if _, isUnreleased := p.grants.LoadAndDelete(name); isUnreleased {
 		p.report("lose", fields{"name": name})
 	}
+}
+
+func (p *player) openSession(ctx context.Context, c command) {
+	_, err := openLease(ctx, p.client.cell, terms{ttl: milliseconds(c.TTLMs)}, nil)
+	p.finish(c.Name, err)
 }
 
 func (p *player) release(name string) {

@@ -8,6 +8,7 @@ virtual time, and prints one line: a JSON list of reports, each with `action` an
     confirm   cell                            starts the survey that binds the client to this cell
     start     requests                        starts these requests together, below the public API
     lock      names, ttlMs                    calls the public API for each name
+    session   name, ttlMs                     opens a lease as the low-level Session does
     release   name                            releases the grant of that call
     leader    name, election                  reads that election's leader with the public API
     cancel    name                            cancels that request or call

@@ -138,6 +138,9 @@ class Replay:
     def on_lock(self, names, ttl=DEFAULT_TTL_MS):
         self._tell("lock", names=names_in(names), ttlMs=int(ttl))
 
+    def on_session(self, name, ttl=DEFAULT_TTL_MS):
+        self._tell("session", name=name, ttlMs=int(ttl))
+
     def on_release(self, name):
         self._tell("release", name=name)
 

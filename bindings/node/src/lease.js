@@ -141,6 +141,14 @@ class Lease {
     deleteUnused(this.cell, this.id, this.terms.ttlMs);
   }
 
+  /**
+   * True if the lease holds no lock, and a Client would open another after its loss. A Session has
+   * only one lease.
+   */
+  isReplaceable() {
+    return this._forOneHold && this.tokens.size === 0;
+  }
+
   isAlive(at = now()) {
     if (this.signal.aborted) return false;
     if (this.endsAt <= Math.min(at, this.deadline)) {

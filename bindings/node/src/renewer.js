@@ -227,11 +227,12 @@ class Renewer {
 
   /**
    * Returns the time before which the lease's renewal isn't retried, because the cell is slow after
-   * an outage. A lease that holds a lock never waits (G11), and no lease does near its deadline.
+   * an outage. No lease waits near its deadline.
    * @param {Lease} lease
    */
-  _recoveryDelayEnd({ renewal, tokens, deadline, attemptTimeout }) {
-    if (!renewal || renewal.isUnconnected || tokens.size > 0) return -Infinity;
+  _recoveryDelayEnd(lease) {
+    const { renewal, deadline, attemptTimeout } = lease;
+    if (!renewal || renewal.isUnconnected || !lease.isReplaceable()) return -Infinity;
     const { target, sent } = renewal.attempt;
     return Math.min(sent + this._router.delay.recoveryDelayMs(target, attemptTimeout),
       deadline - HURRY_WITHIN_TIMEOUTS * attemptTimeout);

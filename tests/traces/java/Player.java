@@ -54,6 +54,8 @@ final class Player {
       case "start" -> command.objects("requests").forEach(this::ask);
       case "lock" ->
           command.list("names").forEach(name -> lock((String) name, command.number("ttlMs")));
+      case "session" -> reportEnd(command.text("name"),
+          Lease.open(cell, new Lease.Terms(command.number("ttlMs"), 0), cell.scope, null));
       case "release" ->
           reportEnd(command.text("name"), grants.get(command.text("name")).releaseAsync());
       case "leader" -> readLeader(command.text("name"), command.text("election"));

@@ -127,6 +127,14 @@ final class Lease {
     deleteUnused(cell, id, terms);
   }
 
+  /**
+   * True if the lease holds no lock, and a Client would open another after its loss. A Holdfast has
+   * only one lease.
+   */
+  boolean isReplaceable() {
+    return forOneHold && tokens.isEmpty();
+  }
+
   /** Any thread may call this. Once it returns false, it always does. */
   boolean isAlive() {
     return isAliveAt(Clock.nowMs());

@@ -211,10 +211,10 @@ final class Renewer {
 
   /**
    * Returns the time before which the lease's renewal isn't retried, because the cell is slow after
-   * an outage. A lease that holds a lock never waits (G11), and no lease does near its deadline.
+   * an outage. No lease waits near its deadline.
    */
   private long recoveryDelayEndMs(Lease lease) {
-    if (lease.renewal == null || lease.renewal.isUnconnected || !lease.tokens.isEmpty()) {
+    if (lease.renewal == null || lease.renewal.isUnconnected || !lease.isReplaceable()) {
       return Long.MIN_VALUE;
     }
     Attempt attempt = lease.renewal.attempt;
