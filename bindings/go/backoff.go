@@ -52,24 +52,26 @@ func (o *outageDelay) raise(delay time.Duration) (_ time.Duration, ended <-chan 
 }
 
 // noteAnswer ends the requests' current delays only after a timely response, because their retries
-// would slow down an overloaded cell further.
-func (o *outageDelay) noteAnswer(isTimely bool) {
-	o.mutex.Lock()
-	defer o.mutex.Unlock()
-	if o.delay = 0; isTimely && o.ended != nil {
-		close(o.ended)
-		o.ended = nil
-	}
-}
-
-func (o *outageDelay) endAll() { o.noteAnswer(true) }
-
-// noteResponseTime ignores long polls, which the node may have held for any part of the wait.
-func (o *outageDelay) noteResponseTime(sent, wait time.Duration) {
+// would slow down an overloaded cell further. It ignores the response time of a long poll, which
+// the node may have held for any part of the wait.
+func (o *outageDelay) noteAnswer(sent, wait time.Duration, isTimely bool) {
 	if wait <= shortWait {
 		at := now()
 		o.responseTime.Store(int64(at - sent - wait))
 		o.respondedAt.Store(int64(at))
+	}
+	o.reset(isTimely)
+}
+
+func (o *outageDelay) endAll() { o.reset(true) }
+
+// reset clears the shared delay, and optionally ends the requests' current delays.
+func (o *outageDelay) reset(endsCurrent bool) {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	if o.delay = 0; endsCurrent && o.ended != nil {
+		close(o.ended)
+		o.ended = nil
 	}
 }
 

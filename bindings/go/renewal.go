@@ -118,8 +118,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	if isAnswered {
 		r.answeredAt, r.silent = now(), false
 		r.cell.budget.noteAnswer(!t.isOverdue)
-		r.cell.delay.noteAnswer(!t.isOverdue)
-		r.cell.delay.noteResponseTime(t.sent, 0)
+		r.cell.delay.noteAnswer(t.sent, 0, !t.isOverdue)
 		if r.cell.noteAnswer(t.target, t.sent, true) && t.pool == &r.pool {
 			r.connected = t.target
 		}
@@ -173,7 +172,7 @@ func (r *renewer) learnRoute(t *renewal, err error) bool {
 	case err == nil:
 		delete(r.routes, t.target)
 	case isFromCell && (!hasResponse || response.status == http.StatusServiceUnavailable):
-	case t.isProbe, isUnconnected(err):
+	case t.isProbe, t.isUnconnected:
 	default:
 		// This may be a proxy's rejection of batches: HAProxy responds with 503, and other proxies
 		// close the connection. An unbatched renewal tests that.

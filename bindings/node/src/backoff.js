@@ -48,19 +48,13 @@ class OutageDelay {
 
   /**
    * Ends the requests' current delays only after a timely response, because their retries would
-   * slow down an overloaded cell further.
-   * @param {boolean} isTimely
-   */
-  onAnswer(isTimely) {
-    this._delayMs = 0;
-    if (isTimely) this.endAll();
-  }
-
-  /**
-   * Ignores long polls, which the node may have held for any part of the wait.
+   * slow down an overloaded cell further. Ignores the response time of a long poll, which the node
+   * may have held for any part of the wait.
    * @param {import("./connections.js").Attempt} attempt
    */
-  noteResponseTime({ sent, waitMs }) {
+  onAnswer({ sent, waitMs, hasMissed }) {
+    this._delayMs = 0;
+    if (!hasMissed) this.endAll();
     if (waitMs > SHORT_WAIT_MS) return;
     this._respondedAt = now();
     this._responseMs = this._respondedAt - sent - waitMs;

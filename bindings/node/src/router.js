@@ -156,8 +156,7 @@ class Router {
   onAnswer(attempt, hasRenewed) {
     const { target, sent, hasMissed, isHinted, isBatch } = attempt;
     if (isBatch) this.connections.servedAt = now(); // a batch's status doesn't show that
-    this.delay.onAnswer(!hasMissed);
-    this.delay.noteResponseTime(attempt);
+    this.delay.onAnswer(attempt);
     this._isSilent = false;
     if (!hasMissed) this._budget.earn(); // only timely responses earn a retry
     this.lastFailure = undefined;

@@ -37,17 +37,14 @@ final class OutageDelay {
 
   /**
    * Ends the requests' current delays only after a timely response, because their retries would
-   * slow down an overloaded cell further.
+   * slow down an overloaded cell further. Ignores the response time of a long poll, which the node
+   * may have held for any part of the wait.
    */
-  void onAnswer(boolean isTimely) {
+  void onAnswer(Attempt attempt) {
     delayMs = 0;
-    if (isTimely) {
+    if (!attempt.hasMissed) {
       endAll();
     }
-  }
-
-  /** Ignores long polls, which the node may have held for any part of the wait. */
-  void noteResponseTime(Attempt attempt) {
     if (!attempt.request.isLongWait()) {
       respondedAtMs = Clock.nowMs();
       responseMs = respondedAtMs - attempt.sentMs - attempt.request.waitMs;

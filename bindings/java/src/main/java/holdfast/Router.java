@@ -177,8 +177,7 @@ final class Router {
     if (attempt.carrier != null) {
       connections.noteServed(); // a batch's status doesn't show that
     }
-    delay.onAnswer(!attempt.hasMissed);
-    delay.noteResponseTime(attempt);
+    delay.onAnswer(attempt);
     isSilent = false;
     hasMetOtherCell = false;
     lastFailure = null;
