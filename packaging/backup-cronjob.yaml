@@ -37,7 +37,7 @@ spec:
           containers:
             - name: backup
               # Use Holdfast's image, whose entrypoint runs `args`.
-              image: localhost/holdfast:0.9.0
+              image: localhost/holdfast:0.10.0
               # A failed backup leaves last week's file in place. Kubernetes turns $$ into $.
               args:
                 - sh

@@ -5,7 +5,7 @@
 #
 # Other services of this file reach it with HOLDFAST_ENDPOINTS=lock1:7420,lock2:7420,lock3:7420.
 x-node: &node
-  image: localhost/holdfast:0.9.0
+  image: localhost/holdfast:0.10.0
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -18,7 +18,7 @@ spec:
           containers:
             - name: report
               # Use an image that contains both lockctl and your program.
-              image: localhost/holdfast:0.9.0
+              image: localhost/holdfast:0.10.0
               # Not `args`: the image's ENTRYPOINT would then run instead, without the lock.
               # The long TTL keeps a brief outage of the cell from killing the job.
               command: [lockctl, run, --ttl, 10m, reports/daily, --, echo, reporting]

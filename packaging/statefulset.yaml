@@ -67,7 +67,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: holdfast}
       containers:
         - name: holdfastd
-          image: localhost/holdfast:0.9.0
+          image: localhost/holdfast:0.10.0
           workingDir: /var/lib/holdfast    # must be the mountPath of the volume
           # Pods count from 0, nodes from 1. Kubernetes turns $$ into $.
           args:

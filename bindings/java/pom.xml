@@ -4,7 +4,7 @@
 
   <groupId>holdfast</groupId>
   <artifactId>holdfast</artifactId>
-  <version>0.9.0</version>
+  <version>0.10.0</version>
   <name>Holdfast</name>
   <description>Distributed locks with fencing tokens, from a Holdfast cell</description>
   <licenses>
