@@ -85,7 +85,7 @@ def holdfast_steps(lockctl: str, leader: str, follower: str) -> Steps:
     return {"run": program(lockctl, "run", "x", "--", "true"),
             "put": program(lockctl, "key", "put", "k", "v"),
             "get": program(lockctl, "key", "get", "k"),
-            **({"first": first_lock} if hasattr(holdfast.Cell, "lock") else {}),  # not in 0.2.0
+            "first": first_lock,
             "pair": pair, "http": over_http,
             "http-pair": HttpSession(web).pair, "http-follower": HttpSession(Web(follower)).pair}
 

@@ -61,7 +61,7 @@ async def work(grant: aio.Grant, task: asyncio.Task[None]) -> bool:
     await asyncio.wait({grant.lost, task})
     return grant.lost in done
 """,
-    # Code that passed with the signatures of 0.7.0, which a narrower type would break.
+    # Code that passed with released signatures, which a narrower type would break.
     "released": """
 def modes(grant: holdfast.Grant) -> list[str]:
     found = [grant.mode]

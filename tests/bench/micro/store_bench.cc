@@ -97,7 +97,7 @@ void bench_events(int batches, int events_per_batch) {
   std::vector<std::shared_ptr<const base::Owner>> owners;
   for (uint64_t i = 0; i < 64; ++i) {
     owners.push_back(std::make_shared<const base::Owner>(
-        base::Owner{"host-17.example", 4000 + i, "", "worker", "deploy", "", "0.1.0", 0}));
+        base::Owner{"host-17.example", 4000 + i, "", "worker", "deploy", "", "0.9.0", 0}));
   }
   std::vector<double> samples, checkpoints;
   uint64_t revision = 0;
@@ -140,7 +140,7 @@ void bench_load(uint64_t count) {
   store_test::TempDir dir;
   store::LogDb log(dir.data(), {1}, {1}, "");
   const auto owner = std::make_shared<const base::Owner>(
-      base::Owner{"host-17.example", 4711, "b00t", "worker", "deploy", "", "0.1.0", 0});
+      base::Owner{"host-17.example", 4711, "b00t", "worker", "deploy", "", "0.9.0", 0});
   {
     store::StateDb state(dir.data(), "state.db", {1});
     base::StateWrite write;
