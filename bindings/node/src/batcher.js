@@ -91,7 +91,7 @@ class Batcher {
     attempt.users = entries.length;
     const results = attempt.response.then((response) => {
       const split = splitBatch(response, entries.length, this._router.checkId);
-      if (!split) attempt.target.refusedChangesAt = now(); // an older node, or a proxy
+      if (!split) attempt.target.refusedChangesAt = now(); // by a proxy
       return split;
     });
     entries.forEach(({ race, asCaller }, i) =>

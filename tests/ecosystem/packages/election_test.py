@@ -222,7 +222,7 @@ def test_an_observer_retries_after_a_temporary_limit(start, gateway, name):
 
 def test_a_change_right_after_a_read_is_not_missed(start, cell, gateway, name, rival):
     """It would be, by an observer that takes its cursor after it has read the lock. The gateway
-    names no cell, as a node of 0.5.0."""
+    names no cell, as behind a proxy that removes the header."""
     python, gateway.names_cell = rival(cell), False
     changes = collections.deque([lambda: python.campaign(b"a"), lambda: python.proclaim(b"b")])
 
@@ -572,7 +572,7 @@ def test_an_older_term_of_another_cell_also_closes_the_connection(start, stray, 
 
 @pytest.mark.parametrize("told_by", ["header", "text"])
 def test_a_leader_is_not_deposed_by_another_cell(start, stray, gateway, name, told_by):
-    """That cell doesn't know the session. A node of 0.5.0 says why only in its message."""
+    """That cell doesn't know the session. Behind some proxies, only the message says why."""
     gateway.names_cell = told_by == "header"
     term, refusals = start(gateway.address).campaign(name, "a", ttl=6000), []
     assert term.token

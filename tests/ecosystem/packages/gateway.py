@@ -147,7 +147,7 @@ class Gateway(http.server.ThreadingHTTPServer):
     """`rule(step, forward)` returns a status and a body, or None to hang up. The step is open,
     DELETE or the end of the path. forward() gives the node's answer; it takes another node too.
     `batch_rule`, if it is set, decides in its place for POST /v1/renew. Unless
-    `names_cell` is set, it drops the header Holdfast-Cell, which nodes of 0.5.0 don't send.
+    `names_cell` is set, it drops the header Holdfast-Cell, as some proxies do.
 
     `rule` decides on each change of a POST /v1/batch separately, and `steps` lists each of them.
     `change_rule(changes, forward)`, if it is set, decides in its place for whole requests with

@@ -66,7 +66,7 @@ func proxy(t *testing.T, handle http.HandlerFunc) string {
 	return server.URL
 }
 
-// forward passes on none of the node's headers, so its cell is as anonymous as one of 0.5.0.
+// forward passes on none of the node's headers, so its responses name no cell.
 func forward(w http.ResponseWriter, r *http.Request, to string) {
 	body := must(io.ReadAll(r.Body))
 	asked := must(http.NewRequestWithContext(
