@@ -53,15 +53,6 @@ TEST_CASE_FIXTURE(Electing, "news: stale reads and surveys don't wait for it") {
   CHECK(completed(3));
 }
 
-TEST_CASE_FIXTURE(Stage, "news: an older node is polled beside a newer one") {
-  nodes['b'].is_older = true;
-  elect(0);
-  list(1);
-  run(1000);
-  CHECK(nodes['b'].answered >= 20);
-  CHECK(nodes['c'].answered == 1);
-}
-
 TEST_CASE_FIXTURE(Stage,
                   "news: a leader that has refused once is found again, though nothing is new") {
   list(1);

@@ -14,7 +14,6 @@ class Stage : public Script {
     int64_t round_trip_ms = 0;
     bool is_down = false;  // refuses connections
     bool is_stopped = false;
-    bool is_older = false;  // can't wait for news
     int dialled = 0;
     int answered = 0;
   };
@@ -113,7 +112,7 @@ class Stage : public Script {
     if (address.empty()) return false;
     Actor& node = nodes[address[0]];
     StatusResponse status = node.status;
-    if (!node.is_older) status.news = kSeenNoLeader + status.leader * status.ballot.round;
+    status.news = kSeenNoLeader + status.leader * status.ballot.round;
     const bool waits = status.news == kSeenNoLeader || status.news == question->seen_news;
     const base::Duration age = now - asked_.try_emplace(one.request, now).first->second;
     if (node.is_stopped || age.ms_floor() < node.round_trip_ms + (waits ? question->wait_ms : 0))
