@@ -8,9 +8,7 @@
 namespace holdfast::daemon {
 namespace {
 
-// The metrics time the two requests as the RPC methods with these ordinals.
-constexpr uint16_t kCellRenew = 2;
-constexpr uint16_t kClientRecordCommand = 12;
+constexpr uint16_t kCellRenew = 2;  // the metrics time a renewal as the method with this ordinal
 // A response up to this size is always kept, so that others' large responses don't delay it.
 constexpr size_t kSmallResponseBytes = 4096;
 
@@ -74,7 +72,7 @@ void RunningCall::submit(bool is_early) {
   const node::ClientRef ref = access_.begin(*this);
   access_.command(ref, std::move(command));
   CallStats& stats = access_.call_stats();
-  command_ = {ref, stats.begin(stats.client_record[kClientRecordCommand])};
+  command_ = {ref, stats.begin(stats.of(call_.command->body))};
 }
 
 void RunningCall::on_reply(const node::RenewReply& reply) {

@@ -1,9 +1,11 @@
-// A server whose calls are timed under the names of their methods, while they wait for the node.
+// A server of Cell whose calls are timed under the names of their methods, while they wait for the
+// node.
 #pragma once
 
 #include <capnp/capability.h>
 
 #include "daemon/services/node_access.h"
+#include "rpc/holdfast.capnp.h"
 #include "rpc/net/cancellable.h"
 
 namespace holdfast::daemon {
@@ -12,16 +14,15 @@ namespace holdfast::daemon {
 constexpr capnp::MessageSize kSmallAnswer{32, 0};
 constexpr capnp::MessageSize kAnswerWithCapability{48, 1};
 
-template <class Interface, CallStats::Methods CallStats::*methods>
-class Timed : public rpc::Cancellable<Interface> {
+class TimedCell : public rpc::Cancellable<wire::Cell> {
  public:
-  explicit Timed(NodeAccess& access) : access_(access) {}
+  explicit TimedCell(NodeAccess& access) : access_(access) {}
 
   capnp::Capability::Server::DispatchCallResult dispatchCall(
       uint64_t interface, uint16_t method,
       capnp::CallContext<capnp::AnyPointer, capnp::AnyPointer> context) override {
-    const CallStats::Dispatch dispatch(access_.call_stats(), access_.call_stats().*methods, method);
-    return rpc::Cancellable<Interface>::dispatchCall(interface, method, context);
+    const CallStats::Dispatch dispatch(access_.call_stats(), method);
+    return rpc::Cancellable<wire::Cell>::dispatchCall(interface, method, context);
   }
 
  protected:

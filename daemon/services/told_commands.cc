@@ -11,18 +11,6 @@
 namespace holdfast::daemon {
 namespace {
 
-// Returns the ordinal of the equivalent ClientRecord method, under which the command is timed.
-uint16_t method_for(const locks::Body& body) {
-  using namespace locks;
-  const auto place_among = [&body]<class... Bodies>() {
-    uint16_t place = 0;
-    static_cast<void>(((!std::holds_alternative<Bodies>(body) && ++place) && ...));
-    return place;  // if none matches, the ordinal of `command`, which carries all other kinds
-  };
-  return place_among.operator()<OpenLease, CloseLease, Acquire, CancelWait, Release, ForgetClient,
-                                Convert, SetHoldValue, ForceRelease, Txn, SetPolicy, AdoptLease>();
-}
-
 class ToldCommands {
  public:
   ToldCommands(std::shared_ptr<ClientConnection> client,
@@ -95,7 +83,7 @@ class ToldCommands {
     if (auto* error = std::get_if<base::Error>(&request))
       return tell_renewed(tag, {0, {}, {}, *error});
     CallStats& stats = access_.call_stats();
-    const CallStats::Dispatch dispatch(stats, stats.cell, kRenewMethod);
+    const CallStats::Dispatch dispatch(stats, kRenewMethod);
     Renewal& renewal = renewals_.try_emplace(tag, *this, tag).first->second;
     renewal.ref = access_.begin(renewal);
     access_.renew(renewal.ref, std::get<node::RenewRequest>(std::move(request)));
@@ -104,7 +92,7 @@ class ToldCommands {
 
   void propose(uint64_t tag, locks::Command&& command) {
     CallStats& stats = access_.call_stats();
-    const CallStats::Dispatch dispatch(stats, stats.client_record, method_for(command.body));
+    const CallStats::Dispatch dispatch(stats, command.body);
     Asked& asked = open_.try_emplace(tag, *this, tag, command).first->second;
     set_open_bytes(open_bytes_ + asked.bytes);
     asked.ref = access_.begin(asked);

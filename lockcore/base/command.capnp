@@ -69,7 +69,7 @@ struct OpenLease {
   caller @5 :UInt64;           # a lease whose script started this one's and waits for its end; 0:
                                # none. A script is the agent 2^64-2. Ignored below feature level 3
   minHoldMs @6 :UInt64;        # if the lease ends, its holds stay until so long after its last
-                               # grant. Send it by ClientRecord.command: older nodes refuse that
+                               # grant
 }
 
 struct AdoptLease {

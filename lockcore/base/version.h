@@ -5,7 +5,7 @@
 
 namespace holdfast::base {
 
-// Returns, for example, "lockctl 0.2.0", followed by " (commit 1a2b3c4)" in a build from git.
+// Returns, for example, "lockctl 0.9.0", followed by " (commit 1a2b3c4)" in a build from git.
 std::string version_line(const char* program);
 
 }  // namespace holdfast::base

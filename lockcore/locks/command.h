@@ -51,7 +51,7 @@ struct RegisterClient {
   base::ClientId ticket = {};
   base::Ballot decided = {};
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kNewClient, Effect::kGivesBack,
+  static constexpr Traits kTraits{"register", kFirstLevel, Sender::kNewClient, Effect::kGivesBack,
                                   Needs::kOwnCheck};
   Refusal check() const;
   size_t bytes() const { return 32; }
@@ -60,7 +60,7 @@ struct RegisterClient {
 
 // The client will send nothing more: its record may go. Late copies then meet an unknown client.
 struct ForgetClient {
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kGivesBack,
+  static constexpr Traits kTraits{"forget", kFirstLevel, Sender::kClient, Effect::kGivesBack,
                                   Needs::kNothing};
   Refusal check() const { return std::nullopt; }
   size_t bytes() const { return 0; }
@@ -71,7 +71,7 @@ struct ForgetClient {
 struct CancelWait {
   uint64_t target = 0;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kGivesBack,
+  static constexpr Traits kTraits{"cancelWait", kFirstLevel, Sender::kClient, Effect::kGivesBack,
                                   Needs::kNothing};
   Refusal check() const { return std::nullopt; }  // validate_body() compares the two numbers
   size_t bytes() const { return 0; }
@@ -88,7 +88,8 @@ struct OpenLease {
   base::LeaseId caller = {};  // this and the next one as in LeaseRow
   uint64_t min_hold_ms = 0;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kAdds, Needs::kOwnCheck};
+  static constexpr Traits kTraits{"openLease", kFirstLevel, Sender::kClient, Effect::kAdds,
+                                  Needs::kOwnCheck};
   Refusal check() const;
   size_t bytes() const;
   FeatureLevel level() const;
@@ -103,8 +104,8 @@ struct AdoptLease {
   std::string secret;
   base::Owner owner;
 
-  static constexpr Traits kTraits{base::kAdoptionLevel, Sender::kClient, Effect::kChanges,
-                                  Needs::kOwnCheck};
+  static constexpr Traits kTraits{"adoptLease", base::kAdoptionLevel, Sender::kClient,
+                                  Effect::kChanges, Needs::kOwnCheck};
   Refusal check() const {
     return first_of(validate_lease(lease), validate_secret(secret), validate_owner(owner));
   }
@@ -116,7 +117,8 @@ struct ClaimLease {
   base::LeaseId lease;
   std::string secret;
 
-  static constexpr Traits kTraits{kRulesLevel, Sender::kClient, Effect::kChanges, Needs::kOwnCheck};
+  static constexpr Traits kTraits{"claimLease", kRulesLevel, Sender::kClient, Effect::kChanges,
+                                  Needs::kOwnCheck};
   Refusal check() const { return first_of(validate_lease(lease), validate_secret(secret)); }
   size_t bytes() const { return text_bytes(secret); }
 };
@@ -127,7 +129,8 @@ struct SetLeaseTtl {
   base::LeaseId lease;
   uint64_t ttl_ms = 0;
 
-  static constexpr Traits kTraits{kRulesLevel, Sender::kClient, Effect::kChanges, Needs::kNothing};
+  static constexpr Traits kTraits{"setLeaseTtl", kRulesLevel, Sender::kClient, Effect::kChanges,
+                                  Needs::kNothing};
   Refusal check() const {
     return first_of(validate_lease(lease), validate_ttl("lease's TTL", ttl_ms));
   }
@@ -138,7 +141,7 @@ struct CloseLease {
   base::LeaseId lease;
   std::string note;  // for the history: why, and who did it, if that isn't its owner
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kGivesBack,
+  static constexpr Traits kTraits{"closeLease", kFirstLevel, Sender::kClient, Effect::kGivesBack,
                                   Needs::kNothing};
   Refusal check() const {
     return first_of(validate_text("note", note, 2 * base::kMaxReasonBytes), validate_lease(lease));
@@ -176,7 +179,8 @@ struct Acquire {
   // Instead of `lease`: the number of this client's OpenLease. So the two can share a slot.
   uint64_t opened_by = 0;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kAdds, Needs::kOwnCheck};
+  static constexpr Traits kTraits{"acquire", kFirstLevel, Sender::kClient, Effect::kAdds,
+                                  Needs::kOwnCheck};
   Refusal check() const;
   size_t bytes() const;
   FeatureLevel level() const { return opened_by != 0 ? base::kShortWayLevel : kFirstLevel; }
@@ -192,7 +196,7 @@ struct Release {
   bool overdue = false;
   std::string note = {};  // for the history: how the work under the lock has ended
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kGivesBack,
+  static constexpr Traits kTraits{"release", kFirstLevel, Sender::kClient, Effect::kGivesBack,
                                   Needs::kOwnCheck};
   Refusal check() const {
     return first_of(validate_hold(lease, token, lock),
@@ -219,7 +223,7 @@ struct Convert {
   base::AgentId agent;
   bool wait = true;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kChanges,
+  static constexpr Traits kTraits{"convert", kFirstLevel, Sender::kClient, Effect::kChanges,
                                   Needs::kUseOfLock};
   Refusal check() const { return validate_hold(lease, token, lock); }
   size_t bytes() const { return 16 + text_bytes(lock); }
@@ -232,7 +236,8 @@ struct SetHoldValue {
   base::Token token;
   std::string value;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kAdds, Needs::kUseOfLock};
+  static constexpr Traits kTraits{"setHoldValue", kFirstLevel, Sender::kClient, Effect::kAdds,
+                                  Needs::kUseOfLock};
   Refusal check() const {
     return first_of(validate_hold(lease, token, lock), validate_value(value));
   }
@@ -275,7 +280,8 @@ struct Txn {
   std::vector<TxnOp> then;
   std::vector<TxnOp> orelse;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kAdds, Needs::kOwnCheck};
+  static constexpr Traits kTraits{"txn", kFirstLevel, Sender::kClient, Effect::kAdds,
+                                  Needs::kOwnCheck};
   Refusal check() const;
   size_t bytes() const;
 };
@@ -289,7 +295,7 @@ struct ForceRelease {
   std::string reason;
   std::string by;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kChanges,
+  static constexpr Traits kTraits{"forceRelease", kFirstLevel, Sender::kClient, Effect::kChanges,
                                   Needs::kAdminOfLock};
   Refusal check() const;
   size_t bytes() const { return 24 + text_bytes(lock) + text_bytes(reason) + text_bytes(by); }
@@ -303,7 +309,8 @@ struct SetPolicy {
   std::string reason;
   std::string by;
 
-  static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kChanges, Needs::kOwnCheck};
+  static constexpr Traits kTraits{"setPolicy", kFirstLevel, Sender::kClient, Effect::kChanges,
+                                  Needs::kOwnCheck};
   Refusal check() const;
   size_t bytes() const { return 96 + text_bytes(key.name) + text_bytes(reason) + text_bytes(by); }
 };
@@ -315,7 +322,7 @@ struct SetCapacity {
   std::string reason;
   std::string by;
 
-  static constexpr Traits kTraits{kRulesLevel, Sender::kClient, Effect::kChanges,
+  static constexpr Traits kTraits{"setCapacity", kRulesLevel, Sender::kClient, Effect::kChanges,
                                   Needs::kAdminOfLock};
   Refusal check() const {
     return first_of(validate_name(lock), validate_reason(reason), validate_reason(by));
@@ -329,7 +336,8 @@ struct SetRule {
   base::Right right = base::Right::kNone;
   bool remove = false;
 
-  static constexpr Traits kTraits{kRulesLevel, Sender::kClient, Effect::kChanges, Needs::kOwnCheck};
+  static constexpr Traits kTraits{"setRule", kRulesLevel, Sender::kClient, Effect::kChanges,
+                                  Needs::kOwnCheck};
   Refusal check() const { return validate_rule(key); }
   size_t bytes() const { return text_bytes(key.prefix) + text_bytes(key.who); }
   FeatureLevel level() const { return base::level_of(key); }
@@ -338,7 +346,7 @@ struct SetRule {
 struct EnableRules {
   bool enable = true;
 
-  static constexpr Traits kTraits{kRulesLevel, Sender::kClient, Effect::kChanges,
+  static constexpr Traits kTraits{"enableRules", kRulesLevel, Sender::kClient, Effect::kChanges,
                                   Needs::kAdminOfCell};
   Refusal check() const { return std::nullopt; }
   size_t bytes() const { return 0; }
@@ -346,7 +354,8 @@ struct EnableRules {
 
 // -- what the leader does by itself ---------------------------------------------------------------
 
-inline constexpr Traits kOfTheCell{kFirstLevel, Sender::kCell, Effect::kChanges, Needs::kNothing};
+inline constexpr Traits kOfTheCell{"internal", kFirstLevel, Sender::kCell, Effect::kChanges,
+                                   Needs::kNothing};
 
 struct NewLeader {
   base::Ballot ballot;
@@ -426,7 +435,7 @@ struct Batch {
   uint64_t wall_ms = 0;
   std::vector<Command> commands;
   // Every node records its state after this slot by itself, so that they can be compared. Nothing
-  // else hangs on it: an older release doesn't know it.
+  // else depends on it.
   bool compare = false;
   // By whose rules it is applied: the cell's level when it was sealed. Levels 1 and 2 have the
   // same.

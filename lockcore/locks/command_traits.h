@@ -35,9 +35,11 @@ enum class Needs : uint8_t {
 
 struct Traits {
   // The constructor ensures that no field can be omitted.
-  constexpr Traits(base::FeatureLevel first_level, Sender from, Effect does, Needs right)
-      : level(first_level), sender(from), effect(does), needs(right) {}
+  constexpr Traits(std::string_view label, base::FeatureLevel first_level, Sender from, Effect does,
+                   Needs right)
+      : name(label), level(first_level), sender(from), effect(does), needs(right) {}
 
+  std::string_view name;     // its label in the metrics
   base::FeatureLevel level;  // a cell below this level refuses the command (M2)
   Sender sender;
   Effect effect;

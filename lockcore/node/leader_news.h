@@ -8,7 +8,7 @@
 
 namespace holdfast::node {
 
-constexpr uint64_t kNoLeaderNews = 1;  // 0 is what an older release reports
+constexpr uint64_t kNoLeaderNews = 1;
 
 inline uint64_t leader_news(const Node& node) {
   const paxos::Replica& replica = node.replica();

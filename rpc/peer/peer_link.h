@@ -73,6 +73,8 @@ class PeerLink {
   // may be wrong. The old one is tried too, as by also_try().
   void move_to(Address address);
 
+  // Closes the connection, if there is one. The link reconnects.
+  void close(const std::string& why);
   // Ends the link if events.refuse has come to refuse it. It is redialled.
   void review();
 

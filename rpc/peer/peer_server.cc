@@ -133,7 +133,7 @@ void PeerServer::hang_up_on(base::NodeId peer) {
   if (found == state_->links.end()) return;
   for (Link* link : found->second) {
     // It closes at the end of this turn.
-    link->connection().close("the peer is no longer a member of the cell");
+    link->connection().close("the peer is no longer admitted");
   }
 }
 

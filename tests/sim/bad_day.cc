@@ -60,7 +60,6 @@ class BadDay {
     o_.barriers = 0;
     o_.think_ms = 1'000;
     o_.holders = 5;
-    o_.two_way = kAllTwoWay;
     o_.most_gap_ms = 3'000;
     leader_ = between(0, nodes - 1);
     faults_.clear();

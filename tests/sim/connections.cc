@@ -259,7 +259,6 @@ void Connection::answer(client::RequestId request, client::Response response) {
   calls_.erase(request);
   if (auto* status = std::get_if<client::StatusResponse>(&response)) {
     if (way_ == Way::kOtherCell && status->cell != 0) status->cell = ~status->cell;
-    if ((host_ + node().value) % 4 == 0) status->news = 0;  // as an older release
   }
   const size_t bytes = payload_of(response);
   auto deliver = [this, request, response = std::move(response)] {

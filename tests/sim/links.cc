@@ -44,10 +44,6 @@ bool Links::can_dial(const Machine& from, const Machine& to) const {
          network_.can_dial(from.id(), to.id());
 }
 
-bool Links::are_two_way(const Machine& one, const Machine& other) {
-  return one.options().is_two_way(one.id()) && one.options().is_two_way(other.id());
-}
-
 // Also on who was let in just now, and doesn't know yet.
 void Links::keep_contacts(Machine& machine) {
   for (Machine* other : machines_) {
@@ -116,8 +112,7 @@ void Links::greet(const std::shared_ptr<Dialling>& dialling) {
                            if (!refusal && dialling->same_process()) {
                              oracles_.lives.on_admitted(dialling->to.id(), from.id());
                              Link& its = link(from, dialling->to);
-                             if (its.epoch == dialling->epoch)
-                               its.is_accepted = are_two_way(from, dialling->to);
+                             if (its.epoch == dialling->epoch) its.is_accepted = true;
                            } else if (!refusal) {  // it died meanwhile, and so did the connection
                              lose_peer(dialling->to, from, now, fx);
                            } else {
@@ -231,7 +226,7 @@ void Links::send(Machine& from, paxos::Outgoing out) {
 
 // As rpc/peer/peer_channel.cc does it: the message waits only for the bytes that are on the wire.
 bool Links::send_ahead(Machine& from, Machine& to, Way way, const paxos::Message& message) {
-  if (network_.width() == 0 || !are_two_way(from, to)) return false;
+  if (network_.width() == 0) return false;
   const int64_t on_wire =
       static_cast<int64_t>(2 * rpc::kMinPeerWindowBytes) * kMs / network_.width();
   if (way.lane.busy_until <= world_.now() + on_wire) return false;

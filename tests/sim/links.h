@@ -57,7 +57,6 @@ class Links {
   Link& link(const Machine& from, const Machine& to) {
     return links_[from.id().value][to.id().value];
   }
-  static bool are_two_way(const Machine& one, const Machine& other);
   Way way_of(const Machine& from, const Machine& to);
   static bool wants(const Machine& machine, const Machine& other);
   static std::string address_of(const Machine& to, const Machine& from);

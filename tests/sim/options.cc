@@ -111,7 +111,6 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"outlasts_stalls", &Options::outlasts_stalls},
     {"most_snapshots", &Options::most_snapshots},
     {"most_leaders", &Options::most_leaders},
-    {"two_way", &Options::two_way},
     {"steady_ms", &Options::steady_ms},
     {"many_records", &Options::many_records},
     {"holders", &Options::holders},
@@ -349,7 +348,6 @@ Options draw_options(uint64_t seed) {
   if (random.chance(0.2)) o.callers = 100 * between(3, 9);
   if (random.below(6) == 0) draw_tenants(o, random);
   if (o.programs > 0) draw_program_habits(o, random);
-  if (random.chance(0.6)) o.two_way = random.chance(0.7) ? kAllTwoWay : between(1, kAllTwoWay);
   draw_riding_out(o, random);
   draw_short_way(o, random);
   return o;

@@ -21,8 +21,6 @@ constexpr int64_t kCalmStartMs = 2'000;
 // So long after that, the holders have their locks (holders.h).
 constexpr int64_t kHoldersReadyMs = 4'000;
 
-constexpr int64_t kAllTwoWay = 0x1ff;  // Options::two_way
-
 // Administrators change its capacity while it is in use.
 constexpr std::string_view kResizedSemaphore = "t/pool";
 
@@ -173,10 +171,6 @@ struct Options {
   int64_t clean_failover = 0;  // 1: the only faults are restarts, and then the leader's failure
   int64_t stray = 0;           // while this node is down, a cell of one has its address
 
-  // One bit for each node whose links follow paxos/link_rules.h. The others play older releases.
-  int64_t two_way = 0;
-
-  bool is_two_way(base::NodeId node) const { return (two_way >> (node.value - 1) & 1) != 0; }
   bool is_hasty(base::NodeId node) const { return (hasty >> (node.value - 1) & 1) != 0; }
   int64_t heartbeat_ms_of(base::NodeId node) const { return is_hasty(node) ? 10 : heartbeat_ms; }
   int64_t election_ms_of(base::NodeId node) const {

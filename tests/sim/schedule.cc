@@ -186,7 +186,6 @@ void Drawing::draw_partitions() {
     const Targets whom = some_nodes();
     add(FaultKind::kCut, at, 0, leader_or_any(), whom, how);
   });
-  if (options_.two_way == 0) return;
   sometimes(0.5, [&](int64_t at) {
     const Targets whom = some_nodes();
     const Targets who = some_nodes();

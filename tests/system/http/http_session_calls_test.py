@@ -96,7 +96,7 @@ def test_the_leader_counts_the_renewal_and_the_command_of_each_change(via):
 
         def counts():
             return [cell.value(leader, "rpc_seconds_count", method="renew"),
-                    cell.value(leader, "rpc_seconds_count", method="command"),
+                    cell.value(leader, "rpc_seconds_count", method="acquire"),
                     cell.value(leader, "rpc_errors_total", code="wouldBlock")]
         before = counts()
         sessions[0].hold("a")

@@ -117,8 +117,7 @@ struct ToldWait {
 };
 
 uint64_t calls_timed_as(const Cell& cell, const char* method) {
-  const auto named = capnp::Schema::from<wire::ClientRecord>().getMethodByName(method);
-  return cell.driver.call_stats().client_record.at(named.getOrdinal()).total();
+  return cell.driver.call_stats().commands.at(method).total();
 }
 
 }  // namespace
@@ -131,7 +130,7 @@ TEST_CASE_FIXTURE(ToldWait, "told commands: a wait is answered later, and holds 
   CHECK(calls_timed_as(cell, "openLease") == 3);
   CHECK(calls_timed_as(cell, "acquire") == 3);
   CHECK(calls_timed_as(cell, "release") == 1);
-  CHECK(calls_timed_as(cell, "command") == 1);
+  CHECK(calls_timed_as(cell, "register") == 1);
 }
 
 TEST_CASE_FIXTURE(ToldWait, "told commands: a drop ends the notification, never the wait") {

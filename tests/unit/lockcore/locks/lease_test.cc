@@ -191,7 +191,7 @@ TEST_CASE_FIXTURE(LeaseTest, "leases: cell time never goes back, wall time is on
   CHECK(table.meta().wall_ms == wall_ms);
 }
 
-TEST_CASE_FIXTURE(LeaseTest, "leases: a checkpoint that an older leader decided does nothing") {
+TEST_CASE_FIXTURE(LeaseTest, "leases: a checkpoint that an earlier leader decided does nothing") {
   // P13: dug up two leaders later, it would shorten a lease that was renewed since.
   lead(2);
   const LeaseId lease = a.open(60'000);

@@ -203,7 +203,7 @@ TEST_CASE("rules: @tls:any is the group of all callers with a certificate") {
   CHECK(rules.judge({.name = "unix:bob"}, "a/x").right == Right::kNone);
 }
 
-TEST_CASE("rules: names that older releases refuse need level 5") {
+TEST_CASE("rules: the names that level 5 introduced need that level") {
   for (const char* who : {"@tls:any", "uri:spiffe://corp/job", "dns:web-1.corp"}) {
     CHECK_FALSE(validate_rule({"", who}).has_value());
     CHECK(required_level(Body{SetRule{{"", who}}}) == base::kPermitNumbersLevel);

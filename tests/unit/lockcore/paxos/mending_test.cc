@@ -232,7 +232,7 @@ TEST_CASE("paxos: a node that mends isn't counted on, whatever it answers") {
   CHECK(cell[1].handing_over() == NodeId{2});
 }
 
-TEST_CASE("paxos: an older build says that it mends when it is asked for its clock") {
+TEST_CASE("paxos: a node also says that it mends when it is asked for its clock") {
   Cell cell(3);
   fill(cell);
   send_heartbeat(cell, 1);

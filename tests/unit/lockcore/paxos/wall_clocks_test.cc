@@ -67,7 +67,7 @@ TEST_CASE("wall clocks: a slow network accuses nobody") {
   CHECK(cell[1].clock().wall_trouble.find("node 2's is") == 0);
 }
 
-TEST_CASE("wall clocks: an older node, which doesn't tell its own, and one that makes no sense") {
+TEST_CASE("wall clocks: a node whose clock is unset, and one that makes no sense") {
   Cell cell(3);
   cell.elect(1);
   run(cell, {0, 0, 0});
