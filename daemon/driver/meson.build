@@ -6,6 +6,7 @@ daemon_sources += files(
   'disk_watch.cc',
   'driver.cc',
   'node_news.cc',
+  'peer_versions.cc',
   'peers.cc',
   'record_questions.cc',
 )

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "daemon/driver/peer_versions.h"
 #include "daemon/system/log.h"
 #include "lockcore/base/log_row.h"
 #include "lockcore/paxos/message.h"
@@ -67,6 +68,8 @@ class Peers {
   rpc::TlsMode tls_of(base::NodeId id) const;       // unknown without a proven link
   // Where this node has reached the member, if that isn't the member's address; else empty.
   std::string found_elsewhere(base::NodeId id) const;
+  // The member's version if it is refused as too old, and otherwise "".
+  std::string refused_version(base::NodeId id) const;
   // The accepting end, to which the RPC server hands Holdfast.peer().
   rpc::PeerServer& server() { return *server_; }
 
@@ -80,7 +83,10 @@ class Peers {
     std::string dialled_with, linked_with;
     bool tried_own_address = false;
   };
+  paxos::Hello own_hello() const;
   void dial(const base::Member& member);
+  void close_links(base::NodeId id);
+  void lose(base::NodeId id);
   // Why a connection with this proof can't be a link with that node; empty: it can.
   std::string refuse(const rpc::Proof& proof, base::NodeId id) const;
   rpc::PeerChannel* dialled_channel(base::NodeId id) const;
@@ -101,6 +107,7 @@ class Peers {
   Gate& gate_;
   PeerHandler& handler_;
   std::string own_address_;  // where the cell knows this node
+  PeerVersions versions_;
   std::map<base::NodeId, Peer> peers_;
   std::unique_ptr<rpc::PeerServer> server_;
   Throttle throttle_;

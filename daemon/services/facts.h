@@ -31,12 +31,16 @@ struct DiskFacts {
 // If a cell needed the vote of a disk this slow, granting a lock would take many seconds.
 constexpr auto kTooSlowWrite = base::Duration::from_ms(1'000);
 
+// A node refuses peers that run an earlier release.
+constexpr const char* kOldestPeerRelease = "0.9.0";
+
 struct LinkFacts {
   base::Member member;
   paxos::Replica::PeerView view;
   base::Duration silent_for = {};
   std::string why_away = {};  // why there is no link; empty: there is one, maybe unresponsive
   std::string moved_to = {};  // the member's actual address, if not the configured one
+  std::string refused_version = {};  // the member's version, if it precedes kOldestPeerRelease
   // Set only on the leader: the age of the oldest chosen slot that the member has not applied, and
   // of the oldest that it has not stored.
   base::Duration behind_for = {};

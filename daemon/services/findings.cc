@@ -220,8 +220,25 @@ constexpr FindingKind kNodeRefused{.code = "node_refused", .severity = kWarning}
 constexpr FindingKind kNodeMoved{.code = "node_moved", .severity = kNote};
 constexpr FindingKind kNotDialled{.code = "not_dialled", .severity = kNote, .fails = "leader"};
 
+// A node without a leader reports this too, because the leader may be the peer that it refuses.
+void judge_versions(const Facts& facts, Verdicts& out) {
+  for (const LinkFacts& link : facts.links) {
+    if (link.refused_version.empty()) continue;
+    const base::NodeId peer = link.member.id;
+    const std::string first =
+        facts.has_leader ? "" : fmt::format("on node {} first, and then ", facts.self.value);
+    out.of_member(peer, kNodeRefused,
+                  fmt::format("runs Holdfast {}, which is too old: upgrade through {}",
+                              link.refused_version, kOldestPeerRelease),
+                  fmt::format("Install {} {}on node {}: see {}.", kOldestPeerRelease, first,
+                              peer.value, rpc::manual_page("upgrade.md")))
+        .peer = peer;
+  }
+}
+
 void judge_links(const Facts& facts, Verdicts& out) {
   for (const LinkFacts& link : facts.links) {
+    if (!link.refused_version.empty()) continue;  // judge_versions() reports it
     const base::NodeId peer = link.member.id;
     if (!link.moved_to.empty()) {
       out.of_member(peer, kNodeMoved,
@@ -552,6 +569,7 @@ size_t may_fail(const Facts& facts, const std::vector<Verdict>& found) {
 std::vector<Verdict> judge(const Facts& facts) {
   Verdicts out(facts.self);
   judge_leader(facts, out);
+  judge_versions(facts, out);
   // A node without a leader may itself be cut off, so it reports only its own faults.
   if (facts.has_leader) {
     judge_links(facts, out);
