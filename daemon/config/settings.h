@@ -5,6 +5,7 @@
 
 #include <array>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -94,6 +95,7 @@ struct CommandLine {
   bool check_config = false;
   bool force_new_cell = false;
   std::vector<uint64_t> lost;
+  std::optional<std::string> longest_ttl;
   bool give_up_cell = false;
   bool version = false;
   std::string help;  // not empty: asked for

@@ -47,6 +47,7 @@ Facts gather_facts(NodeAccess& access) {
   facts.snapshot = replica.snapshot_progress();
   facts.mends_through = replica.mending();
   facts.links = link_facts(access);
+  facts.restore_wait_left_ms = node.restore_wait_left_ms(now);
   facts.counts = node.table().counts();
   facts.disk.is_stalled = replica.disk_stalled(now);
   facts.disk.writing_for = now - replica.writing_since().value_or(now);

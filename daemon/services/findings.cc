@@ -10,6 +10,7 @@
 #include <fmt/ranges.h>
 
 #include "lockcore/base/limits.h"
+#include "lockcore/base/restore_wait.h"
 #include "lockcore/paxos/text.h"
 #include "rpc/manual.h"
 #include "rpc/results/redundancy.h"
@@ -210,6 +211,15 @@ void judge_level(const Facts& facts, Verdicts& out) {
                     facts.config.level.value + 1),
         "Upgrade the remaining nodes, one at a time.");
   }
+}
+
+constexpr FindingKind kRestoreWait{.code = "restore_wait", .severity = kNote};
+
+void judge_restore_wait(const Facts& facts, Verdicts& out) {
+  if (!facts.restore_wait_left_ms) return;
+  out.of_cell(kRestoreWait,
+              "no locks are granted: " + base::restore_wait_text(*facts.restore_wait_left_ms),
+              base::restore_wait_advice());
 }
 
 // -- links ----------------------------------------------------------------------------------------
@@ -577,6 +587,7 @@ std::vector<Verdict> judge(const Facts& facts) {
     judge_lag_of_others(facts, out);
     judge_members(facts, out);
     judge_level(facts, out);
+    judge_restore_wait(facts, out);
   }
   judge_disk(facts, out);
   judge_damage(facts, out);

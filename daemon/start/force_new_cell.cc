@@ -179,6 +179,7 @@ void force_new_cell(const Config& config, OpenedStore opened) {
   store::NewCell cell =
       store::cell_after(last.meta, last.last_slot, wall_clock_ms(), base::Revision{});
   cell.unrecorded = std::move(last.unrecorded);
+  cell.wait_ms = config.longest_ttl_ms;
   cell.config = {base::descendant_of(log.config.cell, random_number()),
                  base::ConfigVersion{1},
                  {{config.id, log.incarnation, config.advertise, true}},

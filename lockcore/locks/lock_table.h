@@ -200,6 +200,7 @@ class LockTable {
                     const std::function<bool(const base::KeyRow&)>& take,
                     const Rights& reader = {}) const;
   std::vector<PolicyInfo> policies() const;
+  const base::PolicyRow* policy(const base::PolicyKey& key) const;  // null: there is none
   // Calls `visit` for every lease.
   void for_each_lease(void (*visit)(void* context, const base::LeaseRow&), void* context) const;
 

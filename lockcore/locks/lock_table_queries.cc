@@ -262,6 +262,11 @@ std::vector<PolicyInfo> LockTable::policies() const {
   return infos;
 }
 
+const base::PolicyRow* LockTable::policy(const base::PolicyKey& key) const {
+  const Policy* found = state_->policies.find(key);
+  return found != nullptr ? &found->row : nullptr;
+}
+
 LockTable::Counts LockTable::counts() const {
   const State& state = *state_;
   return {state.leases.size() - state.leases.ended().size() - state.leases.kept().size(),

@@ -60,6 +60,14 @@ struct ActiveLeader {
   };
   std::optional<PendingChange> change;
 
+  // -- the wait of a restored cell
+  struct RestoreWait {
+    std::optional<uint64_t> registration;  // the number of the leader's own pending RegisterClient
+    base::ClientId client;                 // its result, until it is used
+    size_t policy_changes = 0;             // SetPolicy commands that are queued or proposed
+  };
+  RestoreWait restore_wait;
+
   // -- renewals and reads
   std::deque<ConfirmWait> confirms;      // `needed` ascends
   std::deque<ReadCall> confirmed_reads;  // `chosen` isn't applied yet; that ascends

@@ -252,7 +252,7 @@ void Node::State::propose_command(ClientRef ref, locks::Command&& command, Effec
       return;
     }
   }
-  // A11: below this level apply() must go on as older releases do, and those don't refuse it.
+  // A11: below this level apply() doesn't refuse it, and stored entries must keep their meaning.
   if (replica.config().level < base::kPermitNumbersLevel) {
     if (auto refused = table.refuse_expired_stranger(command)) {
       fx.replies.push_back(CommandReply{ref, std::move(*refused)});
@@ -265,6 +265,10 @@ void Node::State::propose_command(ClientRef ref, locks::Command&& command, Effec
     return;
   }
   if (auto refused = refuse_growth(command.body)) {
+    fx.replies.push_back(CommandReply{ref, std::move(*refused)});
+    return;
+  }
+  if (auto refused = enforce_restore_wait(command.body)) {
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
   }
@@ -288,6 +292,7 @@ void Node::State::propose_command(ClientRef ref, locks::Command&& command, Effec
   }
   leader->operations.add(key, ref);
   use_ticket(command);
+  note_proposed(command);
   leader->batcher.add(std::move(command));
 }
 

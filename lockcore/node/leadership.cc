@@ -39,7 +39,7 @@ void Node::State::follow_role(Effects& fx) {
 }
 
 // The first proposal of a ballot is its NewLeader (P3). When it is applied, everything that an
-// older leader can have told anybody is applied too.
+// earlier leader can have told anybody is applied too.
 void Node::State::propose_new_leader(Instant now, WallClock wall, Effects& fx) {
   if (led || replica.role() != paxos::Role::kLeader || !replica.can_propose()) return;
   led = replica.ballot();
@@ -60,7 +60,7 @@ void Node::State::become_active(Instant now, Effects& fx) {
       led, now, table.meta().cell_time_ms,
       LeaseClock::Checkpoints{options.checkpoint_min_ttl, options.checkpoint_longest_step});
   // L1: every lease has its full TTL from this moment, or what is left of it by a checkpoint.
-  // Whatever renewal an older leader acknowledged had arrived before a quorum promised this ballot,
+  // Whatever renewal an earlier leader acknowledged had arrived before a quorum promised this ballot,
   // and so before now; and if it met a checkpoint, the end of that is applied.
   struct Context {
     LeaseClock* clock;
@@ -157,7 +157,8 @@ void Node::State::checkpoint(Instant now) {
   leader->batcher.add(locks::Command{{}, std::move(body)});
 }
 
-// A lock-delay and a minimum hold end by time alone, and cell time moves with batches.
+// A lock-delay, a minimum hold and a restored cell's wait end by time alone, and cell time moves
+// with batches.
 void Node::State::advance_time(Instant now) {
   if (now < next_time_to_propose()) return;
   leader->time_proposed_ms = cell_time_ms(now);
@@ -170,7 +171,11 @@ std::optional<uint64_t> Node::State::next_time_to_propose_ms() const {
   const uint64_t told_ms = std::max(table.meta().cell_time_ms, leader->time_proposed_ms);
   std::optional<uint64_t> due_ms = table.next_delay_end();
   if (due_ms && *due_ms <= leader->time_proposed_ms) due_ms.reset();
-  const std::optional<uint64_t> end_ms = table.next_timed_end(told_ms);
+  std::optional<uint64_t> end_ms = table.next_timed_end(told_ms);
+  if (const uint64_t wait_end_ms = restore_wait_end_ms().value_or(0); wait_end_ms > told_ms) {
+    due_ms = std::min(due_ms.value_or(UINT64_MAX), wait_end_ms);
+    end_ms = std::min(end_ms.value_or(UINT64_MAX), wait_end_ms);
+  }
   if (!end_ms || HF_MUTANT(idle_leader_hides_time)) return due_ms;
   const uint64_t step_ms = std::clamp((*end_ms - told_ms) / base::kTimeStepsPerWait,
                                       base::kMinTimeStepMs, base::kMaxTimeStepMs);

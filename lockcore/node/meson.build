@@ -12,6 +12,7 @@ node_sources = files(
   'lease_clock.cc',
   'member_changes.cc',
   'node.cc',
+  'restore_wait.cc',
   'tickets.cc',
   'waiting.cc',
 )

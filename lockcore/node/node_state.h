@@ -118,6 +118,15 @@ struct Node::State {
   void propose_change(base::Instant now, WallClock wall, Effects& fx);
   void on_reconfigured(base::Slot slot, base::Instant now, Effects& fx);
 
+  // -- restore_wait.cc ----------------------------------------------------------------------------
+  std::optional<uint64_t> restore_wait_end_ms() const;  // in cell time; nullopt: there is no wait
+  bool has_restore_drain() const;
+  // Rejects or replaces a command that would get around the wait.
+  std::optional<base::Error> enforce_restore_wait(locks::Body& body) const;
+  void end_restore_wait(base::Instant now);
+  void note_proposed(const locks::Command& command);
+  void follow_restore_wait(const locks::Batch& own);
+
   // -- apply.cc -----------------------------------------------------------------------------------
   void apply_chosen(base::Instant now, Effects& fx);
   void apply_entry(const base::Entry& entry, base::Instant now, Effects& fx);

@@ -10,6 +10,7 @@
 #include "lockcore/base/kinship.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
+#include "lockcore/base/restore_wait.h"
 #include "lockcore/store/data_dir.h"
 #include "lockcore/store/state_db.h"
 
@@ -43,6 +44,40 @@ base::Incarnation incarnation_in(const base::Config& config, base::Incarnation s
   return self;
 }
 
+const base::PolicyRow* find_policy(const base::StateRows& rows, const base::PolicyKey& key) {
+  const auto found = std::ranges::find(rows.policies, key, &base::PolicyRow::key);
+  return found != rows.policies.end() ? &*found : nullptr;
+}
+
+uint64_t default_wait_ms(const base::StateRows& rows) {
+  uint64_t wait_ms = base::kLeastDefaultRestoreWaitMs;
+  for (const base::LeaseRow& lease : rows.leases) {
+    wait_ms = std::max(wait_ms, lease.ttl_ms + lease.lock_delay_ms);
+  }
+  // The old cell may itself be waiting: for a lost holder, or for the cell before it.
+  uint64_t end_ms = rows.meta.cell_time_ms;
+  for (const base::LockRow& lock : rows.locks) end_ms = std::max(end_ms, lock.delay_until_ms);
+  if (const base::PolicyRow* timer = find_policy(rows, base::restore_timer_key())) {
+    end_ms = std::max(end_ms, base::end_of_restore_timer(*timer));
+  }
+  return std::max(wait_ms, end_ms - rows.meta.cell_time_ms);
+}
+
+// Replaces any wait of the old cell. An operator's drain of the whole cell stays as it is.
+void write_wait(const base::StateRows& rows, const NewCell& cell, base::StateWrite& write) {
+  const uint64_t wait_ms = cell.wait_ms ? *cell.wait_ms : default_wait_ms(rows);
+  const base::PolicyRow* drain = find_policy(rows, base::whole_cell_drain_key());
+  if (wait_ms != 0) {
+    write.policies.put.push_back(base::restore_timer(rows.meta.cell_time_ms + wait_ms, cell.wall_ms));
+    if (drain == nullptr) write.policies.put.push_back(base::restore_drain(cell.wall_ms));
+    return;
+  }
+  if (const base::PolicyRow* timer = find_policy(rows, base::restore_timer_key())) {
+    write.policies.erase.push_back(timer->key);
+  }
+  if (drain != nullptr && base::is_restore_drain(*drain)) write.policies.erase.push_back(drain->key);
+}
+
 // Whatever hangs on a lease ends, and clients are unknown: what they were told counts no more.
 base::StateWrite endings_of(const base::StateRows& rows, const NewCell& cell) {
   base::StateWrite write;
@@ -66,6 +101,7 @@ base::StateWrite endings_of(const base::StateRows& rows, const NewCell& cell) {
   for (const base::KeyRow& row : rows.keys) {
     if (row.lease || HF_MUTANT(no_key_outlives_its_cell)) write.keys.erase.push_back(row.key);
   }
+  write_wait(rows, cell, write);
   write.config = base::Config{};  // as founded: log.db has the record
   base::EventRow event;
   event.revision = cell.revision;
@@ -120,7 +156,7 @@ BackupInfo inspect_backup(const std::string& path, FileSystem& files) {
   const base::StateRows& rows = contents.rows;
   return {contents.incarnation, rows.meta,         contents.bytes,      rows.leases.size(),
           rows.locks.size(),    rows.holds.size(), rows.waiters.size(), rows.clients.size(),
-          contents.events,      rows.rules,        contents.cell};
+          contents.events,      rows.rules,        contents.cell, default_wait_ms(rows)};
 }
 
 base::CellId heir_id(const BackupInfo& backup, uint64_t random) {

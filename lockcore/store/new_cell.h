@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "lockcore/base/log_row.h"
@@ -19,7 +20,8 @@ struct BackupInfo {
   uint64_t bytes = 0;
   uint64_t leases = 0, locks = 0, holds = 0, waiters = 0, clients = 0, events = 0;
   std::vector<base::RuleRow> rules = {};
-  base::CellId cell = {};  // 0: an older release wrote the file
+  base::CellId cell = {};  // 0: the file doesn't name its cell
+  uint64_t default_wait_ms = 0;  // see NewCell::wait_ms
 };
 // Throws StoreError: damaged, or not a backup. Writes nothing.
 BackupInfo inspect_backup(const std::string& path, FileSystem& files = FileSystem::real());
@@ -43,6 +45,9 @@ struct NewCell {
   uint64_t wall_ms = 0;
   std::string note;             // for the history: what was done, and why tokens jump
   base::StateWrite unrecorded;  // what the old cell's log did behind its record; mostly nothing
+  // How long the new cell grants nothing (base/restore_wait.h). The default covers the longest TTL
+  // and lock-delay in the old state.
+  std::optional<uint64_t> wait_ms;
 };
 // Where a cell begins that goes on from what an old one left: `last` is of its state, and nothing
 // of its log is above `last_slot`. Who belongs to it, and the note, are the caller's to add.

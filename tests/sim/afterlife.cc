@@ -116,6 +116,7 @@ Afterlife::Made Afterlife::go_on_alone(const Disk& disk) {
   auto& left = std::get<node::LastState>(last);
   store::NewCell cell = store::cell_after(left.meta, left.last_slot, draw_wall_clock(), least_);
   cell.unrecorded = std::move(left.unrecorded);
+  cell.wait_ms = wait_ms_;
   cell.config = {base::descendant_of(log.config.cell, random_.next()),
                  base::ConfigVersion{1},
                  {member_of(log.self.value, log.incarnation)},
@@ -133,6 +134,7 @@ Afterlife::Made Afterlife::restore(const Disk& disk, uint32_t nodes) {
   const store::BackupInfo info = RealStore::inspect(backup);
   const base::MetaRow& last = info.meta;
   store::NewCell cell = store::cell_after(last, last.applied, draw_wall_clock(), least_);
+  cell.wait_ms = wait_ms_;
   cell.config = {store::heir_id(info, random_.next()), {1}, {}, {}, base::kFeatureLevel};
   for (uint32_t id = 1; id <= nodes; ++id) {
     cell.config.members.push_back(
@@ -176,6 +178,7 @@ std::unique_ptr<Life> Afterlife::make_heir(const Legacy& legacy) {
                ", from slot " + std::to_string(disk.recorded().value));
   RealStore::seed_sqlite(random_.next());
   least_ = draw_least_revision();
+  wait_ms_ = random_.chance(0.5) ? 0 : between(500, 5'000);
   Made made = forced ? go_on_alone(disk) : restore(disk, nodes);
   made.old = legacy.life->cluster().model().model_after(
       disk.recorded(), forced ? disk.unrecorded() : std::vector<base::Entry>());
@@ -193,7 +196,10 @@ std::unique_ptr<Life> Afterlife::make_heir(const Legacy& legacy) {
                       std::move(made.directories),
                       {},
                       {}};
+  beginning.wait_ms = wait_ms_;
+  beginning.model.take_drains_of(first.rows);
   Options options = options_;
+  options.is_heir = true;
   options.seed = random_.next();
   options.level = static_cast<int64_t>(beginning.config.level.value);
   options.newer = 0;

@@ -31,6 +31,7 @@ struct Beginning {
   std::map<base::NodeId, Directory> directories;
   std::map<base::NodeId, Stranger> strangers;
   std::vector<Survivor> survivors;  // of the clients of the cell before
+  int64_t wait_ms = 0;              // that the operator has asked for
 };
 
 }  // namespace holdfast::sim

@@ -16,6 +16,8 @@ using base::Mode;
 namespace {
 
 constexpr uint32_t kPermits = 3;
+// Only in a restored or forced cell, where it meets the drain of that cell's wait.
+const base::PolicyKey kWholeCell{base::PolicyKind::kDrain, ""};
 const base::PolicyKey kRules[] = {
     {base::PolicyKind::kDrain, "drain/"},     {base::PolicyKind::kDrain, "drain/0"},
     {base::PolicyKind::kPrefixQuota, "mix/"}, {base::PolicyKind::kPrefixQuota, "sem/0"},
@@ -266,7 +268,8 @@ void Client::force() {
 
 // A drain or a quota, for a while.
 void Client::make_rule() {
-  const base::PolicyKey key = kRules[random_.below(std::size(kRules))];
+  const bool drains_all = options_.is_heir && random_.chance(0.5);
+  const base::PolicyKey key = drains_all ? kWholeCell : kRules[random_.below(std::size(kRules))];
   locks::SetPolicy rule{key, false, draw_limits(key.kind, random_), "sim", ""};
   issue(rule, [this, rule](const locks::Answer&) mutable {
     rule.end = true;
@@ -282,6 +285,9 @@ void Client::end_rules() {
   for (const base::PolicyKey& key : kRules) {
     if (!client_) break;
     issue(locks::SetPolicy{key, true, {}, "", ""}, [](const locks::Answer&) {});
+  }
+  if (options_.is_heir && client_) {
+    issue(locks::SetPolicy{kWholeCell, true, {}, "", ""}, [](const locks::Answer&) {});
   }
   world_.after(2'000 * kMs, [this] {
     if (!idle()) end_rules();

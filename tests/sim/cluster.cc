@@ -12,7 +12,10 @@ Cluster::Cluster(World& world, const Options& options, Beginning* beginning)
       links_(world, network_, oracles_) {
   if (options.store != 0) RealStore::seed_sqlite(options.seed);
   const auto images = std::make_shared<SnapshotImages>();
-  if (beginning != nullptr) oracles_.begin_with(*beginning);
+  if (beginning != nullptr) {
+    oracles_.begin_with(*beginning);
+    model().restore_wait().begin(beginning->wait_ms, beginning->rows.policies);
+  }
   for (uint32_t i = 1; i <= options.machines(); ++i) {
     const base::NodeId id{i};
     const bool is_stranger = beginning != nullptr && beginning->strangers.contains(id);
@@ -195,6 +198,9 @@ std::optional<std::string> Cluster::unsettled() {
   const locks::LockTable& leader = machines_[*active]->node()->table();
   std::optional<std::string> why;
   if (looks_.empty()) why = "faults have ended just now";
+  for (const locks::PolicyInfo& policy : leader.policies()) {
+    if (policy.row.by == "restore") why = "the new cell still waits for the old leases (S5)";
+  }
   for (const auto& machine : machines_) {
     const bool is_member = config().find(machine->id()) != nullptr;
     if (!why) why = is_member ? unsettled(*machine, leader) : unsettled_stranger(*machine);

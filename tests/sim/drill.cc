@@ -39,6 +39,7 @@ void Drill::restore(const Disk& disk) {
                           options.paxos.address, true};
   store::NewCell cell =
       store::cell_after(info.meta, info.meta.applied, static_cast<uint64_t>(world_.wall_ms()), {});
+  cell.wait_ms = 0;
   cell.config = {store::heir_id(info, random_.next()), {1}, {self}, {}, base::kFeatureLevel};
   const std::shared_ptr<RealStore> made = RealStore::restored(backup, self.id, cell, clock);
   made->open();

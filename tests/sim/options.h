@@ -171,6 +171,8 @@ struct Options {
   int64_t clean_failover = 0;  // 1: the only faults are restarts, and then the leader's failure
   int64_t stray = 0;           // while this node is down, a cell of one has its address
 
+  bool is_heir = false;  // the cell was restored or forced; not part of a plan
+
   bool is_hasty(base::NodeId node) const { return (hasty >> (node.value - 1) & 1) != 0; }
   int64_t heartbeat_ms_of(base::NodeId node) const { return is_hasty(node) ? 10 : heartbeat_ms; }
   int64_t election_ms_of(base::NodeId node) const {

@@ -81,7 +81,8 @@ void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, Back
   state.checkpoint();
   source.file = scratch.dir() + "/" + log.state_file();
   source.info.cell = recovered.config.cell;
-  if (!recovered.entries.empty() && recovered.entries.back().slot > last.meta.applied) {
+  source.has_whole_log = recovered.entries.empty() || recovered.entries.back().slot <= last.meta.applied;
+  if (!source.has_whole_log) {
     source.notes.push_back(
         dir + ": its log has a gap after slot " + std::to_string(last.meta.applied.value) +
         ", so later changes are omitted: another node may have a more complete log");
@@ -154,6 +155,7 @@ void open_record(const std::filesystem::path& path, Scratch& scratch, BackupSour
   const std::string why = read_directory(dir, path.filename(), scratch, source);
   if (why.empty()) return;
   source.file = path;
+  source.has_whole_log = false;
   source.notes = {
       "the log in the same directory is not used, so the last changes may be missing: " + why};
 }
@@ -214,7 +216,7 @@ void refuse_compressed(const std::string& file, const std::string& given) {
 
 BackupSource open_backup(const std::string& given, Scratch& scratch) {
   namespace fs = std::filesystem;
-  BackupSource source{given, {}, {}};
+  BackupSource source{.file = given};
   std::error_code error;
   const fs::file_status status = fs::status(given, error);
   if (given == "-" || fs::is_other(status)) {

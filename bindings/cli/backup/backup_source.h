@@ -15,6 +15,7 @@ namespace holdfast::cli {
 struct BackupSource {
   std::string file;  // the complete state, in backup format; may be in the scratch directory
   store::BackupInfo info;
+  bool has_whole_log = false;      // so it shows the leases that the node knew when it stopped
   std::vector<std::string> notes;  // for the operator: what was used, and what was not
 };
 

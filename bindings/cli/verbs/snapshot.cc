@@ -166,6 +166,7 @@ struct RestoreOptions {
   std::string data_dir;
   std::string cluster = "1=127.0.0.1:7420";
   uint64_t revision = 0;
+  std::optional<std::chrono::milliseconds> longest_ttl;
 };
 
 uint64_t random_number() {
@@ -214,6 +215,21 @@ void tell_rules(const Context& context, const store::BackupInfo& info) {
        "unauthenticated client can impersonate a node");
 }
 
+uint64_t wait_ms_of(const RestoreOptions& options, const BackupSource& source) {
+  if (options.longest_ttl) return static_cast<uint64_t>(options.longest_ttl->count());
+  if (source.has_whole_log) return source.info.default_wait_ms;
+  throw UsageError(
+      "--longest-ttl is missing: a backup doesn't show the leases that were opened after it. Give "
+      "the longest TTL plus lock-delay in use, or 0s if that much time has passed since the last old "
+      "node stopped");
+}
+
+std::string wait_text(uint64_t wait_ms) {
+  if (wait_ms == 0) return "The new cell grants locks as soon as it starts";
+  return "For " + format_duration(std::chrono::milliseconds(wait_ms)) +
+         " after it first starts, the new cell grants no lock, and attaches no key to a lease";
+}
+
 int restore(Context& context, const RestoreOptions& options) {
   Scratch scratch(with_store([&] { return check_restore_target(options.data_dir); }));
   const BackupSource source = open_source(context, options.path, scratch);
@@ -224,6 +240,8 @@ int restore(Context& context, const RestoreOptions& options) {
   store::NewCell cell =
       store::cell_after(info.meta, info.meta.applied, wall_ms, base::Revision{options.revision});
   cell.config = new_config(options.cluster, info);
+  const uint64_t wait_ms = wait_ms_of(options, source);
+  cell.wait_ms = wait_ms;
   cell.note = "restored from a backup of revision " + std::to_string(info.meta.revision.value) +
               ": a new cell, all leases ended";
   const bool is_one = cell.config.members.size() == 1;
@@ -249,8 +267,7 @@ int restore(Context& context, const RestoreOptions& options) {
              ". Move each directory to its node's --data-dir, as the user that "
              "runs holdfastd, and start every node with --cluster " +
              options.cluster +
-             ". If this cell replaces the old one, first wait until the longest TTL in use has "
-             "passed since the last old node stopped"
+             ". " + wait_text(wait_ms) +
              ". A holdfastd older than this lockctl may reject the directories (feature level " +
              std::to_string(cell.config.level.value) + ")");
   }
@@ -264,10 +281,10 @@ void add_restore(Verbs& verbs, CLI::App* group) {
       "Works offline. First stop all nodes of the old cell permanently. Creates the data\n"
       "directories of a new cell: DIR for a single node, or DIR/ID for each of several. All\n"
       "leases are closed, and revisions skip ahead so that no token is issued twice.\n"
-      "Old holders may still be working, so start the new cell only when the longest TTL in\n"
-      "use has passed since the last old node stopped.\n"
+      "Old holders may still be working, so the new cell grants no lock, and attaches no\n"
+      "key to a lease, until --longest-ttl has passed since it first started.\n"
       "\nExample:\n"
-      "  lockctl snapshot restore cell.hf --data-dir new \\\n"
+      "  lockctl snapshot restore cell.hf --data-dir new --longest-ttl 1m \\\n"
       "    --cluster 1=lock1:7420,2=lock2:7420,3=lock3:7420");
   add_text(app, "FILE", options->path, kSourceHelp).required();
   add_text(app, "--data-dir", options->data_dir,
@@ -277,6 +294,9 @@ void add_restore(Verbs& verbs, CLI::App* group) {
   add_text(app, "--cluster", options->cluster,
            "The new cell's 1, 3 or 5 nodes, as in holdfastd --cluster (default 1=127.0.0.1:7420)")
       .type_name("ID=HOST:PORT,...");
+  add_duration(app, "--longest-ttl", options->longest_ttl,
+               "The longest TTL plus lock-delay in use; 0s if you have waited that long. Required for a "
+               "backup file. For a data directory, the default is the longest in it, and at least 10s");
   add_count(app, "--revision", options->revision, 1, uint64_t{1} << 62,
             "Make the new cell's revisions and tokens greater than this number")
       .type_name("N");

@@ -65,7 +65,15 @@ void HeirChecker::check_state(const base::StateRows& rows, const Old& old) {
   };
   compare("keys", keys, heir.keys());
   compare("counters", sequences, heir.sequences());
-  compare("policies", policies, heir.policies());
+  // The drains of a wait are left to RestoreWaitChecker.
+  std::map<base::PolicyKey, base::QuotaLimits> inherited = heir.policies();
+  const base::PolicyKey timer{base::PolicyKind::kDrain, "/restore"};
+  const base::PolicyKey whole_cell{base::PolicyKind::kDrain, ""};
+  for (auto* each : {&policies, &inherited}) {
+    each->erase(timer);
+    each->erase(whole_cell);
+  }
+  compare("policies", policies, inherited);
   locks::ModelRules rules{rows.meta.rules_enabled, {}};
   for (const base::RuleRow& row : rows.rules) rules.rules.emplace(row.key, row.right);
   if (rules != heir.rules()) fail("begins with other rules of access than the old one had");

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <span>
 
 #include "tests/sim/checkers/fingerprint.h"
 #include "tests/sim/command_text.h"
@@ -186,7 +187,9 @@ bool ModelChecker::carry_out(base::Slot slot, const std::string& value) {
   model_.events.clear();
   model_.begin(*batch, base::limits.ends_per_batch);
   for (const locks::Command& command : batch->commands) {
+    const size_t events_before = model_.events.size();
     model_.apply(batch->cell_time_ms, command);
+    restore_wait_.on_command(command, std::ranges::any_of(std::span(model_.events).subspan(events_before), [](const auto& event) { return event.type == base::EventType::kPolicy; }));
     const std::optional<locks::Command> named = model_.with_lease_named(command);
     if (world_.tracing()) {
       world_.trace("slot " + std::to_string(slot.value) + ": " + text_of(named.value_or(command)));
@@ -209,6 +212,7 @@ bool ModelChecker::carry_out(base::Slot slot, const std::string& value) {
     if (listener_ != nullptr) listener_->on_outcome(key, without_numbers(outcome));
     note_outcome(key, std::move(outcome));
   }
+  for (const auto& event : model_.events) restore_wait_.on_event(event);
   std::ranges::move(model_.events, std::back_inserter(history_));
   history_ms_.resize(history_.size(), batch->cell_time_ms);
   return true;

@@ -20,6 +20,7 @@
 #include "lockcore/locks/lock_table.h"
 #include "lockcore/store/state_reader.h"
 #include "tests/sim/checkers/fence_checker.h"
+#include "tests/sim/checkers/restore_wait_checker.h"
 #include "tests/sim/world.h"
 #include "tests/unit/lockcore/locks/simple_model.h"
 
@@ -52,7 +53,11 @@ class ModelChecker {
   void on_told(base::NodeId node, const base::AnswerKey& key, const base::Principal& by,
                base::Revision seen, const locks::Answer& answer);
   // A node's clock runs beyond ε: cell time follows no bound any more.
-  void on_wild_clock() { wild_clocks_ = true; }
+  void on_wild_clock() {
+    wild_clocks_ = true;
+    restore_wait_.on_wild_clock();
+  }
+  RestoreWaitChecker& restore_wait() { return restore_wait_; }
 
   // -- what a node holds after a slot -------------------------------------------------------------
   // A lock whose claims changed, and the fingerprint of those that are left.
@@ -114,6 +119,7 @@ class ModelChecker {
 
   World& world_;
   FenceChecker& fence_;  // is told of grants
+  RestoreWaitChecker restore_wait_{world_};
   locks::SimpleModel first_;
   locks::SimpleModel model_;
   Listener* listener_ = nullptr;

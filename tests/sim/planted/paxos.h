@@ -126,6 +126,10 @@ constexpr std::array kOfNewCells = std::to_array<Mutant>({
     {"updated_address_trusted", "S5", 400, "a member's new address counts before it has answered"},
     {"doubts_end_with_process", "S5", 800, "a restart trusts an address that has never answered"},
     {"old_peers_remembered", "S5", 400, "a new cell takes its nodes for those of the old one"},
+    {"restore_wait_skipped", "S5", 100, "a new cell grants locks that old leases may still hold"},
+    {"key_attached_in_the_wait", "S5", 800, "a new cell attaches a key to a lease while it waits"},
+    {"undrain_ends_the_wait", "S5", 1600, "the end of an operator's drain ends a new cell's wait"},
+    {"wait_ends_any_drain", "S5", 1600, "the end of a new cell's wait ends an operator's drain"},
 });
 
 }  // namespace holdfast::sim

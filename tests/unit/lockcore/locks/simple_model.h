@@ -96,6 +96,11 @@ class SimpleModel : public ModelAccess {
     heir.refusals_until_ = refusals_until_;
     return heir;
   }
+  // A new cell's wait is stored as drains.
+  void take_drains_of(const base::StateRows& rows) {
+    std::erase_if(policies_, [](const auto& it) { return it.first.kind == base::PolicyKind::kDrain; });
+    for (const base::PolicyRow& row : rows.policies) policies_.emplace(row.key, row.limits);
+  }
 
  private:
   void reach(base::FeatureLevel level) {
