@@ -20,6 +20,7 @@
 #include "daemon/http/api.h"
 #include "daemon/services/client_admin.h"
 #include "daemon/services/client_service.h"
+#include "daemon/start/empty_start.h"
 #include "daemon/start/first_start.h"
 #include "daemon/start/force_new_cell.h"
 #include "daemon/start/require_tls.h"
@@ -275,6 +276,13 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
         "the data directory can't be used",
         {{"event", "data_dir_unusable"}, {"data_dir", config.data_dir}, {"reason", error.what()}});
     return exit_code(error.kind);
+  } catch (const NotConfigured& idle) {
+    log_warn("not starting a cell", {{"event", "not_configured"}, {"reason", idle.what()}});
+    notify_service_manager("READY=1");  // otherwise systemd takes the exit for a failure
+    return kExitDone;
+  } catch (const SettingMissing& error) {
+    log_error("a setting is missing", {{"reason", error.what()}});
+    return kExitConfig;
   } catch (const TlsStepSkipped& error) {
     log_error("tls can't be \"required\" yet", {{"reason", error.what()}});
     return kExitConfig;

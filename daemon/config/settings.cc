@@ -30,8 +30,8 @@ std::string did_you_mean(std::string_view mistyped, const std::vector<std::strin
 }
 
 void report_unknown_flags(const std::vector<std::string>& extras, std::vector<Problem>& problems) {
-  std::vector<std::string> flags{"--config",       "--force-new-cell", "--lost", "--longest-ttl", "--give-up-cell",
-                                 "--check-config", "--version",        "--help"};
+  std::vector<std::string> flags{"--config",       "--force-new-cell", "--lost",    "--longest-ttl",
+                                 "--give-up-cell", "--check-config",   "--version", "--help"};
   for (const Setting& setting : kSettings) flags.push_back(fmt::format("--{}", setting.key));
   auto is_flag = [](const std::string& extra) { return extra.starts_with("-"); };
   bool any_flag = std::ranges::any_of(extras, is_flag);
@@ -120,9 +120,10 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
       ->option_text("ID,...")
       ->delimiter(',')
       ->check(CLI::PositiveNumber);
-  app.add_option("--longest-ttl", line.longest_ttl,
-                 "With --force-new-cell: how long the new cell grants nothing, so that the old leases "
-                 "expire (default: the longest TTL and lock-delay in the data, at least 10s)")
+  app.add_option(
+         "--longest-ttl", line.longest_ttl,
+         "With --force-new-cell: how long the new cell grants nothing, so that the old leases "
+         "expire (default: the longest TTL and lock-delay in the data, at least 10s)")
       ->option_text("DURATION");
   app.add_flag("--give-up-cell", line.give_up_cell,
                "Abandon this node's single-node cell: move its data aside, and exit. Use it once, "

@@ -35,8 +35,7 @@ constexpr std::array<Setting, 24> kSettings{{
      "The address at which other nodes and clients reach this node (default: its address in "
      "--cluster, else the first --listen)"},
     {"cluster", SettingKind::kList, "ID=HOST:PORT,...",
-     "The 1, 3 or 5 nodes that bootstrap the cell, the same list on each (default: this node "
-     "alone)"},
+     "The 1, 3 or 5 nodes that bootstrap the cell, the same list on each (default on loopback: this node alone)"},
     {"join", SettingKind::kList, "HOST:PORT,...",
      "Nodes of an existing cell, which this node joins as a learner if its data directory is "
      "empty"},
@@ -52,7 +51,7 @@ constexpr std::array<Setting, 24> kSettings{{
      "Maximum number of open client connections (default 20000)"},
     {"tls", SettingKind::kText, "MODE",
      "off, optional (TLS and plaintext on one port) or required; in a running cell, set optional "
-     "on every node before switching between off and required (default off)"},
+     "on every node before switching between off and required (default on loopback: off)"},
     {"cacert", SettingKind::kText, "FILE", "File with the cell's CA certificates, for mTLS"},
     {"cert", SettingKind::kText, "FILE", "This node's certificate, from `lockctl cert node`"},
     {"key", SettingKind::kText, "FILE", "The private key of this node's certificate"},

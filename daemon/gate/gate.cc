@@ -23,10 +23,6 @@ constexpr auto kRepeatExpiryWarning = base::Duration::from_ms(86'400'000);
 constexpr size_t kMaxWarnedNames = 10'000;
 constexpr auto kReviewEvery = 1 * kj::SECONDS;
 
-bool is_beyond_loopback(const rpc::Address& address) {
-  return address.kind == rpc::Address::Kind::kTcp && reach_of(address) != rpc::Reach::kOwnMachine;
-}
-
 }  // namespace
 
 Gate::Gate(rpc::UvEventPort& port, const Config& config, const NodeView& access)
@@ -34,7 +30,8 @@ Gate::Gate(rpc::UvEventPort& port, const Config& config, const NodeView& access)
       access_(access),
       self_(config.id),
       mode_(config.tls),
-      listens_beyond_loopback_(std::ranges::any_of(config.listen, is_beyond_loopback)),
+      listens_beyond_loopback_(config.listens_beyond_loopback),
+      lacks_tls_setting_(config.lacks_tls_setting),
       credentials_(config.credentials),
       handshakes_(credentials_ ? std::make_unique<Handshakes>(port) : nullptr),
       unix_names_(port),
@@ -81,6 +78,7 @@ kj::Promise<rpc::Proof> Gate::greet_by_tls(
     ++(proof.refusal.empty() ? counts_.done_total : counts_.refused_total);
     if (!proof.refusal.empty()) tell_refusal(connection->peer(), proof.refusal);
     if (proof.expires_ms != 0) proven_.push_back(connection);
+    if (needs_rules(proof)) anonymous_.push_back(connection);
     warn_of_expiry(proof, rpc::boottime_now());
     return rpc::Proof(proof);
   };
@@ -98,6 +96,20 @@ std::string Gate::refuse_channel(rpc::Proof::Channel channel) const {
   if (channel != rpc::Proof::Channel::kPlain || mode_ != rpc::TlsMode::kRequired) return {};
   return "this node requires TLS: give the client the cell's CA and a certificate (set "
          "HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY)";
+}
+
+bool Gate::needs_rules(const rpc::Proof& proof) const {
+  return mode_ == rpc::TlsMode::kRequired && proof.channel == rpc::Proof::Channel::kTls &&
+         !proof.principal.is_named();
+}
+
+// An RPC connection is checked only when it opens, and would otherwise gain full access.
+void Gate::follow_rules() {
+  const bool had_rules = std::exchange(has_rules_, access_.rules_enabled());
+  if (!had_rules || has_rules_) return;
+  for (const auto& weak : std::exchange(anonymous_, {})) {
+    if (const auto connection = weak.lock()) connection->close("it has no certificate");
+  }
 }
 
 void Gate::tell_refusal(const std::string& peer, const std::string& why) {
@@ -234,12 +246,14 @@ kj::Promise<void> Gate::review_for_ever() {
     warn_of_expiry(proof, now);  // a connection may be months old
     return false;
   });
+  std::erase_if(anonymous_, [](const auto& weak) { return weak.expired(); });
   if (on_review_) on_review_();
   return port_.timer().afterDelay(kReviewEvery).then([this] { return review_for_ever(); });
 }
 
 TlsFacts Gate::facts() {
   TlsFacts facts{mode_, listens_beyond_loopback_, access_.rules_enabled()};
+  facts.lacks_setting = lacks_tls_setting_;
   if (credentials_) {
     const rpc::TlsContext& in_use = context();
     facts.expires_ms = in_use.expires_ms;

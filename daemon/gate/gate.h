@@ -47,6 +47,10 @@ class Gate {
   std::string refuse_as_node(const rpc::Proof& proof) const;
   // Returns why clients on this kind of channel are rejected, or "" if they are accepted.
   std::string refuse_channel(rpc::Proof::Channel channel) const;
+  // A10: whether this is a client without a certificate, which only an access rule can admit.
+  bool needs_rules(const rpc::Proof& proof) const;
+  // Call this after applying slots. Closes such clients' connections once the rules are disabled.
+  void follow_rules();
   // `call` runs once a second while TLS is on, so that a ban can also close open connections.
   void set_on_review(std::function<void()> call) { on_review_ = std::move(call); }
   bool is_node_name(const std::string& name);
@@ -86,13 +90,16 @@ class Gate {
   const base::NodeId self_;
   const rpc::TlsMode mode_;
   const bool listens_beyond_loopback_;
+  const bool lacks_tls_setting_;
   const std::shared_ptr<rpc::Credentials> credentials_;  // null while TLS is off
   const std::unique_ptr<Handshakes> handshakes_;         // null while TLS is off
   UnixNames unix_names_;
   CallBacks call_backs_{port_};
   PlainHosts plain_hosts_;
-  std::vector<std::weak_ptr<rpc::ConnectionHandle>> proven_;  // incoming, with a certificate
-  std::map<std::string, base::Instant> warned_at_;            // last expiry warning, by client name
+  std::vector<std::weak_ptr<rpc::ConnectionHandle>> proven_;     // incoming, with a certificate
+  std::vector<std::weak_ptr<rpc::ConnectionHandle>> anonymous_;  // incoming, see needs_rules()
+  bool has_rules_ = false;                                       // as of the last follow_rules()
+  std::map<std::string, base::Instant> warned_at_;  // last expiry warning, by client name
   std::map<base::NodeId, base::Principal> shown_;
   std::map<base::NodeId, rpc::Address> reached_;
   std::function<void()> on_review_;

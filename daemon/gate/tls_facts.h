@@ -20,6 +20,7 @@ struct TlsFacts {
   rpc::TlsMode mode = rpc::TlsMode::kOff;
   bool listens_beyond_loopback = false;
   bool has_rules = false;
+  bool lacks_setting = false;  // see Config::lacks_tls_setting
   int64_t expires_ms = 0;  // wall time when the certificate or its CA expires; 0: no certificate
   bool files_are_faulty = false;
   std::vector<PlainHost> plain_hosts;                  // only while TLS is optional

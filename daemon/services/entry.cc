@@ -16,6 +16,12 @@ void check_entry(NodeAccess& access, const Caller& caller) {
     kj::throwFatalException(rpc::refused_entry(base::ErrorCode::kUnauthenticated, proof.refusal));
   }
   if (proof.principal.local_admin) return;  // A2
+  if (access.gate() != nullptr && access.gate()->needs_rules(proof) && !access.rules_enabled()) {
+    kj::throwFatalException(rpc::refused_entry(
+        base::ErrorCode::kUnauthenticated,
+        "this node requires a client certificate: create one with `lockctl cert client NAME`, and "
+        "set HOLDFAST_CERT and HOLDFAST_KEY"));
+  }
   // Access rules refer to users by name, so a user known only by uid could evade a ban.
   if (proof.is_unnamed && access.rules_enabled()) {
     kj::throwFatalException(KJ_EXCEPTION(

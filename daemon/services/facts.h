@@ -82,7 +82,7 @@ struct Facts {
   std::optional<base::Slot> mends_through;
   std::vector<LinkFacts> links;  // one for each other member
   std::optional<uint64_t> restore_wait_left_ms;
-  base::CellId other_cell;       // another cell that this node recently had contact with; 0: none
+  base::CellId other_cell;  // another cell that this node recently had contact with; 0: none
 
   locks::LockTable::Counts counts;
   size_t full_at = 0;  // the connection limit, if it was reached recently; otherwise 0

@@ -512,6 +512,8 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
 
 constexpr FindingKind kOpenCell{
     .code = "open_cell", .severity = kNote, .always_warns = true, .field = kInAccessWarnings};
+// The node stays ready, and its vote counts: it must not hold up the upgrade that reveals this.
+constexpr FindingKind kTlsUnset{.code = "tls_unset", .severity = kWarning};
 constexpr FindingKind kPlainConnections{.code = "plain_connections", .severity = kNote};
 
 void judge_access(const Facts& facts, Verdicts& out) {
@@ -520,13 +522,22 @@ void judge_access(const Facts& facts, Verdicts& out) {
   // Access rules need TLS, so a joining node without TLS knows that its cell has no rules.
   const bool knows_rules = !facts.is_joining || tls.mode == rpc::TlsMode::kOff;
   const bool may_be_open = tls.listens_beyond_loopback && knows_rules;
-  if (may_be_open && !tls.has_rules) {
+  if (tls.lacks_setting) {
+    out.of_node(kTlsUnset, "has no `tls` setting, and uses no TLS",
+                "Set up TLS: see " + rpc::manual_page("security.md") +
+                    ". On a trusted network, set tls = \"off\" instead. Then restart the node.");
+  }
+  if (may_be_open && !tls.has_rules && requires_tls) {
+    out.of_node(kOpenCell,
+                "listens beyond loopback without rules: any client with a certificate can acquire "
+                "or force-release any lock",
+                "Set up access rules: see " + rpc::manual_page("security.md") + ".");
+  } else if (may_be_open && !tls.has_rules) {
     out.of_node(kOpenCell,
                 fmt::format("listens beyond loopback without {}: anybody who can reach its port "
                             "can acquire or force-release any lock",
-                            requires_tls                          ? "rules"
-                            : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
-                                                                  : "TLS and rules"),
+                            tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
+                                                                : "TLS and rules"),
                 "Set up TLS and access rules: see " + rpc::manual_page("security.md") + ".");
   } else if (may_be_open && !requires_tls) {
     out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",

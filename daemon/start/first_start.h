@@ -1,9 +1,8 @@
-// Handles the first start of a node after it has been configured.
+// Opens the data directory for the configured cell.
 //
-// A package starts the daemon before it is configured, so the daemon bootstraps a single-node cell.
-// Once the node is configured for another cell, the single-node cell must stop, or the two cells
-// would grant the same locks. If it is unused, its files are archived, and the new cell's revisions
-// start above its last one. If it is in use, the operator must decide what happens to it.
+// A node that ran alone may later be configured for another cell. The two cells would grant the
+// same locks, so it refuses to start until the operator gives the single-node cell up. The next
+// cell's revisions then start above its last one.
 #pragma once
 
 #include "daemon/config/config.h"
@@ -11,11 +10,11 @@
 
 namespace holdfast::daemon {
 
-// Like open_store(), but first archives an unused single-node cell that the configuration replaces.
-// Sets config.given_out. Throws store::StoreError.
+// Like open_store(), but refuses data of another cell than the configured one, and an empty node
+// that lacks a setting (empty_start.h). Sets config.given_out.
 OpenedStore open_configured(Config& config);
 
-// --give-up-cell: archives this node's single-node cell, even if it is in use.
+// --give-up-cell: archives this node's single-node cell.
 void give_up_cell(Config config);
 
 }  // namespace holdfast::daemon

@@ -1,5 +1,6 @@
 daemon_frame_sources += files(
   'data_home.cc',
+  'empty_start.cc',
   'first_start.cc',
   'force_new_cell.cc',
   'joiner.cc',

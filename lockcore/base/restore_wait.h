@@ -38,7 +38,11 @@ inline PolicyRow restore_drain(uint64_t wall_ms) {
 }
 
 inline PolicyRow restore_timer(uint64_t end_cell_ms, uint64_t wall_ms) {
-  return {restore_timer_key(), {.leases = end_cell_ms}, kRestoreWaitReason, kRestoreWaitAuthor, wall_ms};
+  return {restore_timer_key(),
+          {.leases = end_cell_ms},
+          kRestoreWaitReason,
+          kRestoreWaitAuthor,
+          wall_ms};
 }
 
 inline bool is_restore_drain(const PolicyRow& row) {
@@ -50,11 +54,14 @@ inline uint64_t end_of_restore_timer(const PolicyRow& timer) {
 }
 
 inline std::string restore_wait_text(uint64_t left_ms) {
-  return fmt::format("the cell was restored, and waits another {} s for the old cell's leases to expire", (left_ms + 999) / 1000);
+  return fmt::format(
+      "the cell was restored, and waits another {} s for the old cell's leases to expire",
+      (left_ms + 999) / 1000);
 }
 
 inline std::string restore_wait_advice() {
-  return fmt::format("If all old holders have stopped, end the wait with `lockctl drain --end {}`.", kRestoreWaitPrefix);
+  return fmt::format("If all old holders have stopped, end the wait with `lockctl drain --end {}`.",
+                     kRestoreWaitPrefix);
 }
 
 }  // namespace holdfast::base

@@ -60,8 +60,8 @@ void Node::State::become_active(Instant now, Effects& fx) {
       led, now, table.meta().cell_time_ms,
       LeaseClock::Checkpoints{options.checkpoint_min_ttl, options.checkpoint_longest_step});
   // L1: every lease has its full TTL from this moment, or what is left of it by a checkpoint.
-  // Whatever renewal an earlier leader acknowledged had arrived before a quorum promised this ballot,
-  // and so before now; and if it met a checkpoint, the end of that is applied.
+  // Whatever renewal an earlier leader acknowledged had arrived before a quorum promised this
+  // ballot, and so before now; and if it met a checkpoint, the end of that is applied.
   struct Context {
     LeaseClock* clock;
     Instant now;

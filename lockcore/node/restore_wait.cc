@@ -52,15 +52,19 @@ std::optional<base::Error> Node::State::enforce_restore_wait(locks::Body& body) 
   if (!(ends_drain || attaches) || !restore_wait_end_ms()) return std::nullopt;
   if (ends_drain && !has_restore_drain()) {
     // An operator's drain ends, and the wait's own takes its place.
-    body = locks::SetPolicy{
-        base::whole_cell_drain_key(), false, {}, base::kRestoreWaitReason, base::kRestoreWaitAuthor};
+    body = locks::SetPolicy{base::whole_cell_drain_key(),
+                            false,
+                            {},
+                            base::kRestoreWaitReason,
+                            base::kRestoreWaitAuthor};
     return std::nullopt;
   }
   // G7: clients know that this code may come from outside the log.
-  return base::Error{base::ErrorCode::kResourceExhausted,
-                     fmt::format("{}: until then it grants no lock, and attaches no key to a lease. {}",
-                                 base::kRestoreWaitReason, base::restore_wait_advice()),
-                     {{"limit", "restoreWait"}}};
+  return base::Error{
+      base::ErrorCode::kResourceExhausted,
+      fmt::format("{}: until then it grants no lock, and attaches no key to a lease. {}",
+                  base::kRestoreWaitReason, base::restore_wait_advice()),
+      {{"limit", "restoreWait"}}};
 }
 
 // Only a client can end a drain, so the leader registers as one. It does that in advance, so that
@@ -70,7 +74,8 @@ void Node::State::end_restore_wait(base::Instant now) {
   const std::optional<uint64_t> end_ms = restore_wait_end_ms();
   if (!end_ms && !has_restore_drain()) return;
   const auto propose = [this](locks::OpId op, locks::Body body) {
-    locks::Command command{std::move(op), std::move(body), {.name = "holdfastd", .local_admin = true}};
+    locks::Command command{
+        std::move(op), std::move(body), {.name = "holdfastd", .local_admin = true}};
     locks::leave_out_extras(command, replica.config().level);
     note_proposed(command);
     leader->batcher.add(std::move(command));
@@ -86,8 +91,12 @@ void Node::State::end_restore_wait(base::Instant now) {
   if (is_early && !HF_MUTANT(restore_wait_skipped)) return;
   // If this client has expired, the drains remain, and a later turn registers another one.
   const base::ClientId client = std::exchange(wait.client, {});
-  if (end_ms) propose({client, 1, 1, {}}, locks::SetPolicy{base::restore_timer_key(), true, {}, "", base::kRestoreWaitAuthor});
-  if (has_restore_drain()) propose({client, 2, 1, {}}, locks::SetPolicy{base::whole_cell_drain_key(), true, {}, "", base::kRestoreWaitAuthor});
+  if (end_ms)
+    propose({client, 1, 1, {}},
+            locks::SetPolicy{base::restore_timer_key(), true, {}, "", base::kRestoreWaitAuthor});
+  if (has_restore_drain())
+    propose({client, 2, 1, {}},
+            locks::SetPolicy{base::whole_cell_drain_key(), true, {}, "", base::kRestoreWaitAuthor});
   propose({client, 3, 1, {}}, locks::ForgetClient{});
 }
 

@@ -68,14 +68,16 @@ void write_wait(const base::StateRows& rows, const NewCell& cell, base::StateWri
   const uint64_t wait_ms = cell.wait_ms ? *cell.wait_ms : default_wait_ms(rows);
   const base::PolicyRow* drain = find_policy(rows, base::whole_cell_drain_key());
   if (wait_ms != 0) {
-    write.policies.put.push_back(base::restore_timer(rows.meta.cell_time_ms + wait_ms, cell.wall_ms));
+    write.policies.put.push_back(
+        base::restore_timer(rows.meta.cell_time_ms + wait_ms, cell.wall_ms));
     if (drain == nullptr) write.policies.put.push_back(base::restore_drain(cell.wall_ms));
     return;
   }
   if (const base::PolicyRow* timer = find_policy(rows, base::restore_timer_key())) {
     write.policies.erase.push_back(timer->key);
   }
-  if (drain != nullptr && base::is_restore_drain(*drain)) write.policies.erase.push_back(drain->key);
+  if (drain != nullptr && base::is_restore_drain(*drain))
+    write.policies.erase.push_back(drain->key);
 }
 
 // Whatever hangs on a lease ends, and clients are unknown: what they were told counts no more.
@@ -156,7 +158,7 @@ BackupInfo inspect_backup(const std::string& path, FileSystem& files) {
   const base::StateRows& rows = contents.rows;
   return {contents.incarnation, rows.meta,         contents.bytes,      rows.leases.size(),
           rows.locks.size(),    rows.holds.size(), rows.waiters.size(), rows.clients.size(),
-          contents.events,      rows.rules,        contents.cell, default_wait_ms(rows)};
+          contents.events,      rows.rules,        contents.cell,       default_wait_ms(rows)};
 }
 
 base::CellId heir_id(const BackupInfo& backup, uint64_t random) {

@@ -20,7 +20,7 @@ struct BackupInfo {
   uint64_t bytes = 0;
   uint64_t leases = 0, locks = 0, holds = 0, waiters = 0, clients = 0, events = 0;
   std::vector<base::RuleRow> rules = {};
-  base::CellId cell = {};  // 0: the file doesn't name its cell
+  base::CellId cell = {};        // 0: the file doesn't name its cell
   uint64_t default_wait_ms = 0;  // see NewCell::wait_ms
 };
 // Throws StoreError: damaged, or not a backup. Writes nothing.

@@ -13,7 +13,6 @@ namespace holdfast::store {
 namespace {
 
 constexpr const char* kNote = "gave-way";
-constexpr const char* kListNote = "log.founders";
 constexpr const char* kLog = "log.db";
 
 // The contents of `gave-way`, such as "revision 57\nfolder gave-way-00c0ffee\n".
@@ -126,14 +125,6 @@ base::Revision finish_putting_aside(const std::string& dir, FileSystem& files) {
       has_folder(dir, note->folder, files) && !files_of_cell(folder, files).empty();
   if (has_begun && !files.exists(folder + "/" + kLog)) move_files(dir, note->folder, files);
   return note->given_out;
-}
-
-void note_founded_by_list(const std::string& dir, const std::string& list, FileSystem& files) {
-  write_file(dir, kListNote, list + "\n", files);
-}
-
-bool was_founded_by_list(const std::string& dir, FileSystem& files) {
-  return files.exists(dir + "/" + kListNote);
 }
 
 }  // namespace holdfast::store

@@ -21,10 +21,4 @@ std::string put_aside(const std::string& dir, base::CellId cell, base::Revision 
 // highest revision of the cells archived here, or 0 if there were none. Throws StoreError.
 base::Revision finish_putting_aside(const std::string& dir, FileSystem& files = FileSystem::real());
 
-// Marks a single-node cell as bootstrapped from a cluster list, so that it is never replaced
-// automatically. The caller must have the data directory open.
-void note_founded_by_list(const std::string& dir, const std::string& list,
-                          FileSystem& files = FileSystem::real());
-bool was_founded_by_list(const std::string& dir, FileSystem& files = FileSystem::real());
-
 }  // namespace holdfast::store

@@ -69,7 +69,7 @@ copy_folder() {
   mv -T $top/next $top/current
 }
 
-# Fails if the daemon exits at once.
+# Fails if the daemon fails at once.
 start_service() {
   systemctl daemon-reload || return
   # The timer fails when its file is removed, and stays so.
@@ -81,15 +81,14 @@ start_service() {
   old=$(systemctl show --property InvocationID holdfastd)
   # A start ends only when the cell has a leader, and that may need other hosts.
   systemctl --no-block restart holdfastd || return
-  # In tenths of a second. A new cell of one needs nobody else, and the next command may want a lock
-  # at once. Any other daemon is only watched for long enough to see it reject its settings or data.
+  # In tenths of a second: long enough to see the daemon reject its settings or data.
   patience=30
-  [ "$is_node" = true ] || patience=100
   for _ in $(seq 1000); do
     state=$(systemctl show --property InvocationID,Job,SubState holdfastd | sort | tr '\n' ' ')
     case $state in
       *" Job= SubState=running " | *" Job= SubState=reload"*) break ;;
-      *" Job= "*) return 1 ;;
+      # A node that isn't configured yet exits with success, and starts no cell.
+      *" Job= "*) [ "$(systemctl show --value --property Result holdfastd)" = success ]; return ;;
       "$old "*) ;;    # the old daemon is still stopping
       *SubState=auto-restart*) return 1 ;;
       *) [ $((patience -= 1)) -gt 0 ] || break ;;
@@ -146,3 +145,9 @@ if [ "$role" = node ] && [ -d /run/systemd/system ] && ! start_service; then
   exit 1
 fi
 echo "setup.sh: this host now has Holdfast $version as a $role, in $top/$name."
+if [ "$role" = node ] && [ ! -e /var/lib/holdfast/log.db ] &&
+  [ ! -e /var/lib/holdfast/data-elsewhere ] &&
+  ! grep -Eqs '^[[:space:]]*"?(cluster|join)"?[[:space:]]*=' /etc/holdfast/holdfastd.toml; then
+  echo "setup.sh: no cell is running yet. To create one, run 'lockctl init HOST...': see" \
+    "production.md in /usr/share/doc/holdfast/manual. For a single node, see install.md."
+fi

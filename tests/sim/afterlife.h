@@ -54,7 +54,7 @@ class Afterlife {
   std::vector<Legacy> legacies_;
   size_t last_legacy_ = 0;  // what the newest cell was made of
   int64_t wait_ms_ = 0;
-  base::Revision least_;    // that the operator names for it; 0: none
+  base::Revision least_;  // that the operator names for it; 0: none
   Life* newest_ = nullptr;
   std::vector<std::unique_ptr<Life>> lives_;  // but the first
 };

@@ -81,7 +81,8 @@ void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, Back
   state.checkpoint();
   source.file = scratch.dir() + "/" + log.state_file();
   source.info.cell = recovered.config.cell;
-  source.has_whole_log = recovered.entries.empty() || recovered.entries.back().slot <= last.meta.applied;
+  source.has_whole_log =
+      recovered.entries.empty() || recovered.entries.back().slot <= last.meta.applied;
   if (!source.has_whole_log) {
     source.notes.push_back(
         dir + ": its log has a gap after slot " + std::to_string(last.meta.applied.value) +

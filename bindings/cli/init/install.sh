@@ -1,6 +1,6 @@
 #!/bin/sh
 # Copies the configuration and the PEM files beside it to /etc/holdfast, and restarts holdfastd.
-# It changes nothing on a host that is configured already, or whose cell is in use.
+# It changes nothing on a host that is configured already, or that has a node's data.
 set -eu
 cd -- "$(dirname -- "$0")"
 etc=/etc/holdfast
@@ -9,19 +9,6 @@ socket=unix:/run/holdfast/holdfast.sock
 refuse() {
   echo "install.sh: $1. Nothing was changed. See \"If a step fails\" in production.md." >&2
   exit 1
-}
-
-# The package starts a cell of one node. Only an unused one gives way to the new cell.
-check_cell_is_unused() {
-  members=$(lockctl --local -o json members 2>/dev/null) ||
-    refuse "/var/lib/holdfast has data, and no daemon says whether it is in use"
-  [ "$(echo "$members" | grep -o '"voter":' | wc -l)" = 1 ] ||
-    refuse "this host belongs to a cell with other nodes"
-  for list in ls "key ls" "lease ls" "acl ls" "quota ls" "semaphore ls" "drain --ls"; do
-    # shellcheck disable=SC2086  # several words
-    found=$(lockctl --local -o json $list) || refuse "the daemon doesn't answer"
-    [ -z "$found" ] || refuse "this host's cell is in use, as \`lockctl --local $list\` shows"
-  done
 }
 
 # Only a warning: behind NAT, a host doesn't have the address that its name means.
@@ -79,8 +66,10 @@ fi
 for file in *.crt *.key; do
   [ ! -e "$etc/$file" ] || cmp -s -- "$file" "$etc/$file" || refuse "there is another $etc/$file"
 done
-[ -z "$(find /var/lib/holdfast/ -name log.db -o -name data-elsewhere 2>/dev/null)" ] ||
-  check_cell_is_unused
+if [ -e /var/lib/holdfast/log.db ] || [ -e /var/lib/holdfast/data-elsewhere ]; then
+  refuse "/var/lib/holdfast has a node's data. To discard a single-node cell, stop the service \
+and run \`holdfastd --give-up-cell\`"
+fi
 warn_of_another_host
 echo "$settings" | grep -q "^listen.*\"$socket\"" || echo "install.sh: warning: lockctl --local" \
   "and the backup timer need the unix socket. Add \"$socket\" to listen, and restart." >&2

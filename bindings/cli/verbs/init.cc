@@ -164,13 +164,7 @@ std::vector<std::string> securing_commands(const InitOptions& options, const Fou
                   "  HOLDFAST_CERT={} \\\n  HOLDFAST_KEY={}",
                   shell_word(endpoints), file("ca.crt"), file(stem + ".crt"), file(stem + ".key")),
       fmt::format("lockctl --timeout 1m acl set {} '' admin", shell_word(options.admin)),
-      "lockctl acl enable"};
-  // A single node keeps the cell that was bootstrapped when its package was installed. That cell's
-  // membership still has the address 127.0.0.1, so update it.
-  if (founders.size() == 1 && !is_on_loopback(founders.front())) {
-    commands.push_back("lockctl member update " + shell_word("1=" + endpoints));
-  }
-  commands.emplace_back("lockctl acl ls");
+      "lockctl acl enable", "lockctl acl ls"};
   return commands;
 }
 

@@ -266,8 +266,7 @@ int restore(Context& context, const RestoreOptions& options) {
              std::to_string(cell.revision.value) +
              ". Move each directory to its node's --data-dir, as the user that "
              "runs holdfastd, and start every node with --cluster " +
-             options.cluster +
-             ". " + wait_text(wait_ms) +
+             options.cluster + ". " + wait_text(wait_ms) +
              ". A holdfastd older than this lockctl may reject the directories (feature level " +
              std::to_string(cell.config.level.value) + ")");
   }
@@ -294,9 +293,10 @@ void add_restore(Verbs& verbs, CLI::App* group) {
   add_text(app, "--cluster", options->cluster,
            "The new cell's 1, 3 or 5 nodes, as in holdfastd --cluster (default 1=127.0.0.1:7420)")
       .type_name("ID=HOST:PORT,...");
-  add_duration(app, "--longest-ttl", options->longest_ttl,
-               "The longest TTL plus lock-delay in use; 0s if you have waited that long. Required for a "
-               "backup file. For a data directory, the default is the longest in it, and at least 10s");
+  add_duration(
+      app, "--longest-ttl", options->longest_ttl,
+      "The longest TTL plus lock-delay in use; 0s if you have waited that long. Required for a "
+      "backup file. For a data directory, the default is the longest in it, and at least 10s");
   add_count(app, "--revision", options->revision, 1, uint64_t{1} << 62,
             "Make the new cell's revisions and tokens greater than this number")
       .type_name("N");

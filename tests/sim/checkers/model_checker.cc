@@ -189,7 +189,11 @@ bool ModelChecker::carry_out(base::Slot slot, const std::string& value) {
   for (const locks::Command& command : batch->commands) {
     const size_t events_before = model_.events.size();
     model_.apply(batch->cell_time_ms, command);
-    restore_wait_.on_command(command, std::ranges::any_of(std::span(model_.events).subspan(events_before), [](const auto& event) { return event.type == base::EventType::kPolicy; }));
+    restore_wait_.on_command(
+        command,
+        std::ranges::any_of(std::span(model_.events).subspan(events_before), [](const auto& event) {
+          return event.type == base::EventType::kPolicy;
+        }));
     const std::optional<locks::Command> named = model_.with_lease_named(command);
     if (world_.tracing()) {
       world_.trace("slot " + std::to_string(slot.value) + ": " + text_of(named.value_or(command)));

@@ -91,7 +91,10 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
     return given;
   }
   // A valid "cell=ID" never gets here, because split_endpoints() rewrites it.
-  if (std::string_view rest = text; remove_scheme(rest, "cell=")) return refuse(kCellIdAdvice);
+  // Nor does a valid "cell ID". What is left of an invalid one must not pass for a host name.
+  if (std::string_view rest = text; remove_scheme(rest, "cell")) {
+    if (rest.empty() || rest.starts_with('=')) return refuse(kCellIdAdvice);
+  }
   if (text.find('@') != text.npos) {
     why = "an endpoint must not contain a user or password: clients authenticate with certificates";
     return std::nullopt;

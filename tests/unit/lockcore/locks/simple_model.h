@@ -98,7 +98,8 @@ class SimpleModel : public ModelAccess {
   }
   // A new cell's wait is stored as drains.
   void take_drains_of(const base::StateRows& rows) {
-    std::erase_if(policies_, [](const auto& it) { return it.first.kind == base::PolicyKind::kDrain; });
+    std::erase_if(policies_,
+                  [](const auto& it) { return it.first.kind == base::PolicyKind::kDrain; });
     for (const base::PolicyRow& row : rows.policies) policies_.emplace(row.key, row.limits);
   }
 
