@@ -35,7 +35,8 @@ constexpr std::array<Setting, 24> kSettings{{
      "The address at which other nodes and clients reach this node (default: its address in "
      "--cluster, else the first --listen)"},
     {"cluster", SettingKind::kList, "ID=HOST:PORT,...",
-     "The 1, 3 or 5 nodes that bootstrap the cell, the same list on each (default on loopback: this node alone)"},
+     "The 1, 3 or 5 nodes that bootstrap the cell, the same list on each (default on "
+     "loopback: this node alone)"},
     {"join", SettingKind::kList, "HOST:PORT,...",
      "Nodes of an existing cell, which this node joins as a learner if its data directory is "
      "empty"},

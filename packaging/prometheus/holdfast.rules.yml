@@ -223,7 +223,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The cell requires TLS, but access rules are off: anybody can use and copy it."
+          summary: "The cell requires TLS, but access rules are off: any certificate has full access."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#open_cell
       - alert: HoldfastWallClockDiffers
         expr: holdfast:finding{code="wall_clocks_differ"}

@@ -29,6 +29,9 @@ HARNESS = ROOT / "tests/harness"
 UNPACKED = ROOT / "build/tools/usr/lib/python3/dist-packages"  # Patroni, without its service
 FIRST_PORT = 7441  # 7420 to 7423 belong to people's own cells
 _cells = itertools.count()
+# A new cell that doesn't wait for the old one's leases.
+RESTORE_NOW = ["snapshot", "restore", "--longest-ttl", "0s"]
+FORCE_NOW = ["--force-new-cell", "--longest-ttl", "0s"]
 
 
 def binary(path):
@@ -171,7 +174,8 @@ class Cell:
         }
         self.args = list(args)
         self.log_format = "json"
-        self.env = {**os.environ, **(env or {})}
+        chosen = {} if network is None else {"HOLDFASTD_TLS": "off"}  # beyond loopback, it must be
+        self.env = {**os.environ, **chosen, **(env or {})}
         if start:
             try:
                 self.start()
@@ -270,7 +274,7 @@ class Cell:
         (node,) = self.nodes.values()
         self.kill(node.id)
         self.wipe(node.id)
-        self.change("snapshot", "restore", backup, "--data-dir", node.data_dir,
+        self.change(*RESTORE_NOW, backup, "--data-dir", node.data_dir,
                     "--cluster", self.founders)
         self.start()
         self.wait_leader()

@@ -69,6 +69,7 @@ def test_every_setting_of_holdfastd_is_a_key_of_its_configuration_file():
     told = options_of(text_of(str(binary("daemon/holdfastd")), "--help"))
     keys = set(re.findall(r"^ +([a-z-]+) = ", page("holdfastd.toml.5"), re.MULTILINE))
     assert keys == told - {"help", "version", "check-config", "config", "force-new-cell", "lost",
+                           "longest-ttl",
                            "give-up-cell"}
 
 

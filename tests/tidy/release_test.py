@@ -19,9 +19,9 @@ def test_the_changelog_has_each_version_with_its_commit():
     assert versions == re.findall(r"^holdfast \((.*?)\)", text_of("debian/changelog"), re.M)
     rows = re.findall(r"^\| (\d+\.\d+\.\d+)[^|]*\| (?:`(\w+)`|this one) \| (\d+) \|",
                       text_of("docs/compatibility.md"), re.M)
-    assert dict(entries) == {version: commit for version, commit, _ in rows}
+    assert entries[:len(rows)] == [(version, commit) for version, commit, _ in reversed(rows)]
     released = text_of("tests/data/releases.txt").splitlines()[1:]
-    assert [f"{commit[:7]} {level}" for _, commit, level in rows[:-1]] == released
+    assert [f"{commit[:7]} {level}" for _, commit, level in rows[-2:-1]] == released
 
 
 def test_the_changelog_dates_its_releases_newest_first():

@@ -220,8 +220,8 @@ uint64_t wait_ms_of(const RestoreOptions& options, const BackupSource& source) {
   if (source.has_whole_log) return source.info.default_wait_ms;
   throw UsageError(
       "--longest-ttl is missing: a backup doesn't show the leases that were opened after it. Give "
-      "the longest TTL plus lock-delay in use, or 0s if that much time has passed since the last old "
-      "node stopped");
+      "the longest TTL plus lock-delay in use, or 0s if that much time has passed since the last "
+      "old node stopped");
 }
 
 std::string wait_text(uint64_t wait_ms) {

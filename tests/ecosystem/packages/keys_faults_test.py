@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from cell import wait_for
+from cell import RESTORE_NOW, wait_for
 from cell_fixtures import cell_fixture
 from gateway import Delay, Gateway
 from http_api import Api
@@ -137,7 +137,7 @@ def test_an_observer_survives_compaction(connect_all, gateways, store, prefix, s
 
 def restore(cell, backup, directory):
     """Replaces the cell by one at the same addresses, whose revisions are too large for a float."""
-    cell.change("snapshot", "restore", backup, "--data-dir", directory, "--cluster", cell.founders,
+    cell.change(*RESTORE_NOW, backup, "--data-dir", directory, "--cluster", cell.founders,
                 "--revision", 1 << 60)
     kill_all(cell)
     for node in cell.nodes.values():

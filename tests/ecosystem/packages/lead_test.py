@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from cell import ROOT, Cell, own_address, wait_for
+from cell import RESTORE_NOW, ROOT, Cell, own_address, wait_for
 from http_api import Api
 from leaders import FORMS, PYTHON_FORMS, Candidate, Candidates, build
 from secured import Ca, SecuredCell, variables
@@ -412,7 +412,7 @@ def test_an_unconfirmed_resignation_returns_unless_the_work_failed(elections_in,
 
 def test_only_python_follows_a_restored_cell(elections_in, own_cell, tmp_path):
     own_cell.change("snapshot", "save", tmp_path / "cell.hf")
-    own_cell.change("snapshot", "restore", tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
+    own_cell.change(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
                     "--cluster", own_cell.founders)
     leaders = elections_in(own_cell).leaders(SHORT_TTL)
     kill_all(own_cell)

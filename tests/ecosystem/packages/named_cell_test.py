@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from cell import Cell, own_address, wait_for
+from cell import RESTORE_NOW, Cell, own_address, wait_for
 from cell_fixtures import cell_fixture
 from driver import Driver
 from gateway import Gateway
@@ -89,7 +89,7 @@ def test_a_restored_cell_needs_no_new_item_but_is_still_refused_beside_the_old_o
         probe, cell, item, stack, tmp_path):
     restored = stack.enter_context(Cell(nodes=1, start=False))
     cell.change("snapshot", "save", tmp_path / "cell.hf")
-    cell.change("snapshot", "restore", tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
+    cell.change(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
                 "--cluster", restored.founders)
     shutil.copytree(tmp_path / "new", restored.nodes[1].data_dir, dirs_exist_ok=True)
     restored.start()

@@ -93,6 +93,7 @@ def test_the_wheel(root):
 
 def test_the_packages(root):
     said = root.run(f"""cd holdfast; ./dev deb; {APT} install ./build/deb/*.deb
+                        echo 'cluster = "1=127.0.0.1:7420"' >>/etc/holdfast/holdfastd.toml
                         service holdfastd start; lockctl --timeout 60s run demo -- echo hi""",
                     timeout=HOURS)
     assert said.endswith("hi\n")

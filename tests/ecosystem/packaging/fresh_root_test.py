@@ -13,6 +13,7 @@ import pytest
 
 from cell import ROOT
 from containers import ALONE, Container, Image
+from pages import blocks_of
 from roots import APT, Root
 from tools import LOCAL_CELL, run, version
 
@@ -23,6 +24,7 @@ pytestmark = [
 SERVICE = "./new/holdfastd_*.deb ./new/lockctl_*.deb ./new/libholdfast1_*.deb"
 OLDER = "./old/holdfastd_*.deb ./new/lockctl_*.deb ./new/libholdfast1_*.deb"
 FIRST_LOCK = "lockctl --endpoints unix:/run/holdfast/holdfast.sock run demo -- echo hi"
+(SINGLE_NODE,) = (block for block in blocks_of("docs/install.md", "sh") if "cluster =" in block)
 CLUSTER = "1=127.0.0.1:7441,2=127.0.0.1:7442,3=127.0.0.1:7443"
 LOCKCTL = "lockctl --endpoints 127.0.0.1:7441,127.0.0.1:7442,127.0.0.1:7443 --timeout 60s"
 
@@ -65,8 +67,8 @@ def test_without_an_init_system(root, debs):
     root.download("./new/*.deb autopkgtest dpkg-dev g++ pkgconf")
     with root.without_init():
         put_older_daemon(root)
-        said = root.run(f"{APT} install {OLDER}")
-        root.run(re.search(r"By hand: (service holdfastd start)", said)[1])
+        assert "lockctl init" in root.run(f"{APT} install {OLDER}")
+        root.run(SINGLE_NODE.replace("systemctl restart holdfastd", "service holdfastd start"))
         assert root.run(FIRST_LOCK) == "hi\n"
         held = json.loads(root.run("lockctl -o json acquire kept --ttl 1h"))
         before = root.run("cat /run/holdfastd.pid")
@@ -91,7 +93,8 @@ def main_pid(root):
 
 def make_cell_of_three(root):
     """The packaged node has been a cell of one so far."""
-    root.run(f"""echo 'cluster = "{CLUSTER}"' >>/etc/holdfast/holdfastd.toml
+    root.run(f"""echo 'cluster = "{CLUSTER}"' >/etc/holdfast/holdfastd.toml
+                 systemctl stop holdfastd; holdfastd --give-up-cell
                  systemctl --no-block restart holdfastd
                  for id in 2 3; do
                    systemd-run --unit node$id holdfastd --id $id --data-dir /srv/$id
@@ -117,11 +120,12 @@ def test_under_systemd(root, debs):
         put_older_daemon(root)
     with root.booted():
         root.wait_until("systemctl is-active multi-user.target")
-        said = root.run(f"{APT} install {OLDER}; systemctl is-active holdfastd; {FIRST_LOCK}")
-        assert said.endswith("active\nhi\n")
+        assert "lockctl init" in root.run(f"{APT} install {OLDER}")
+        root.run("! systemctl is-failed holdfastd && test ! -e /var/lib/holdfast/log.db")
+        assert root.run(SINGLE_NODE) == "hi\n"
         root.run("systemctl is-enabled holdfastd; systemctl reload holdfastd")
         root.wait_until("journalctl -u holdfastd | grep 'reread the configuration'")
-        root.run("runuser -u nobody -- lockctl run demo -- true")
+        assert root.attempt("runuser -u nobody -- lockctl --timeout 1s ls").returncode != 0
 
         check_backup_timer(root)
         make_cell_of_three(root)
@@ -171,7 +175,7 @@ def check_refused(root, words):
 
 
 def check_giving_up(root):
-    root.run("lockctl key put used yes")
+    root.run(SINGLE_NODE)
     configure(root, f'cluster = "{CLUSTER}"')
     check_refused(root, "give-up-cell")
     root.run("holdfastd --give-up-cell; systemctl --no-block restart holdfastd")

@@ -16,7 +16,7 @@ import zipfile
 
 import pytest
 
-from cell import ROOT, Cell, wait_for
+from cell import RESTORE_NOW, ROOT, Cell, wait_for
 from pages import blocks_of, shape, steps_of
 from roots import APT, Floor, Root, conda_environment
 from tools import LOCAL_CELL, PYTHON, attempt, run, version
@@ -475,7 +475,7 @@ def test_arm64_and_x86_nodes_share_a_cell_their_data_and_backups(archive, arm_ar
             lockctl(saver, "snapshot", "save", f"{node}.hf")
             with Cell(nodes=1, start=False) as restored:
                 only = restored.nodes[1]
-                lockctl(restorer, "snapshot", "restore", f"{node}.hf", "--data-dir", only.data_dir,
+                lockctl(restorer, *RESTORE_NOW, f"{node}.hf", "--data-dir", only.data_dir,
                         "--cluster", restored.founders)
                 only.program = restorer / "holdfastd"
                 restored.start()
@@ -512,8 +512,8 @@ def running_folder(host):
 def test_a_host_joins_a_secure_cell_and_is_upgraded_and_goes_back(host, archive):
     assert len(re.findall(r"\n|;|&&|\|", ON_HOST)) <= 3
     said = host.run(f"cd /root; umask 077\n{ON_HOST}rm -r holdfast-*/\n"
-                    "systemctl is-enabled holdfastd; runuser -u nobody -- lockctl run a -- echo hi")
-    assert said.endswith("enabled\nhi\n")
+                    "systemctl is-enabled holdfastd; ls -A /var/lib/holdfast")
+    assert "lockctl init" in said and said.endswith("enabled\n")
     host.run("""cd /root; lockctl init 127.0.0.1 127.0.0.2 127.0.0.3
                 sh holdfast-cell/127.0.0.1/install.sh
                 for n in 2 3; do

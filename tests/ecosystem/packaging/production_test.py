@@ -19,6 +19,8 @@ ON_HOST, ON_CLIENT, INIT, COPY, SECURE, KEEP, *LATER = (
 TAKE_OUT, PUT_BACK, CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/membership.md", "sh")
 LOCKED_OUT, SEND, *ROTATE, REVOKE = blocks_of("docs/security.md", "sh")
 NEW_HOST, IDS, RESTORE, BAN_AGAIN = blocks_of("docs/backup.md", "sh")
+IDS = IDS.replace("longest_ttl=1m", "longest_ttl=2s")
+(SINGLE_NODE,) = (block for block in blocks_of("docs/install.md", "sh") if "cluster =" in block)
 TRY_BACKUP, SAVE_EMPTY = (re.sub(r"(?m)^ *\$ ", "", block) for block in re.findall(
     r"```console\n([^`]*)```", (ROOT / "docs/backup.md").read_text(encoding="utf-8"))
     if "holdfastd --config" in block)
@@ -99,7 +101,6 @@ def test_a_secure_cell_takes_at_most_15_commands():
 def test_empty_hosts_become_a_secure_cell_which_lives_through_every_procedure(tmp_path):
     with empty_hosts(tmp_path, *FOUNDERS, "lock4", "lock5", "app1") as hosts:
         install(hosts, *FOUNDERS, "lock4", "lock5")
-        hosts.run("lockctl run demo -- true", "lock2")  # as install.md invites
         hosts.run(ON_CLIENT + "useradd -m -d /run/home/billing billing", "app1")
         said = hosts.run("umask 077\n" + INIT + COPY + SECURE + KEEP + "".join(LATER))
         assert textwrap.indent(COPY, "  ") in said and textwrap.indent(SECURE, "  ") in said
@@ -213,12 +214,25 @@ def test_the_folder_of_another_host_gets_a_warning(tmp_path):
             assert ("this folder is for" in said) == (node == "lock2")
 
 
-def test_step_4_shows_a_strangers_rule(tmp_path):
+def test_before_step_4_a_client_without_a_certificate_is_rejected(tmp_path):
     with empty_hosts(tmp_path, *FOUNDERS) as hosts:
         install(hosts, *FOUNDERS)
-        hosts.run(INIT + COPY + "lockctl --endpoints lock1,lock2,lock3 --timeout 1m "
-                  "--cacert holdfast-cell/ca/ca.crt acl set '*' '' admin")
-        assert re.search(r"^\* +\"\" +admin", hosts.run(SECURE), re.MULTILINE)
+        hosts.run(INIT + COPY)
+        stranger = ("lockctl --endpoints lock1,lock2,lock3 --timeout 1m "
+                    "--cacert holdfast-cell/ca/ca.crt acl set '*' '' admin")
+        assert hosts.attempt(stranger).returncode == 77
+        assert not re.search(r"^\* ", hosts.run(SECURE), re.MULTILINE)
+
+
+def test_an_installation_starts_no_cell_and_the_single_node_is_closed(tmp_path):
+    with empty_hosts(tmp_path, "lock1") as hosts:
+        install(hosts, "lock1")
+        assert hosts.run("ss -Hltx; ls -A /var/lib/holdfast", "lock1") == ""
+        assert "hi" in hosts.run(SINGLE_NODE.replace("restart", "restart --no-block"), "lock1")
+        assert hosts.run("ss -Hlt", "lock1") == ""
+        as_nobody = "setpriv --reuid=65534 --regid=65534 --clear-groups lockctl --timeout 1s"
+        for how in "ls", "--local ls", "--endpoints unix:/run/holdfast/holdfast.sock ls":
+            assert hosts.attempt(f"HOME=/ {as_nobody} {how}", "lock1").returncode != 0
 
 
 @pytest.mark.parametrize("listen, has_socket", [
@@ -244,20 +258,18 @@ def test_install_changes_nothing_if_the_installed_files_would_not_work(tmp_path)
         assert hosts.run("cat /etc/holdfast/* /run/holdfastd.pid", "lock1") == before
 
 
-def test_the_page_leaves_a_cell_in_use_as_it_is(tmp_path):
-    with empty_hosts(tmp_path, "lock1") as hosts:
-        install(hosts, "lock1")
+def test_the_page_leaves_a_host_in_use_as_it_is(tmp_path):
+    with empty_hosts(tmp_path, *FOUNDERS) as hosts:
+        install(hosts, *FOUNDERS)
         hosts.run(INIT)
         state = "cat /etc/holdfast/* /run/holdfastd.pid || true"
+        by_hand = ("holdfastd --listen unix:/run/s & lockctl --endpoints unix:/run/s --timeout 1m "
+                   "key put k v; kill $!; wait $!")
         for use, words, undo in [
-            ("lockctl key put k v", "is in use", "lockctl key del k"),
-            ("lockctl lease open --ttl 1h >id", "is in use", ". ./id; lockctl lease close $lease"),
-            ("lockctl drain a/ --reason r", "is in use", "lockctl drain --end a/"),
-            ("lockctl acl set bob a/ use", "is in use", "lockctl acl rm bob a/"),
             ("echo other >/etc/holdfast/ca.crt", "there is another", "rm /etc/holdfast/ca.crt"),
-            ("service holdfastd stop", "no daemon says", "service holdfastd start"),
-            ("lockctl member add 2=127.0.0.2:7420", "with other nodes", ""),
-            ("echo 'id = 1' >>/etc/holdfast/holdfastd.toml", "configured already", ""),
+            ("echo 'id = 1' >>/etc/holdfast/holdfastd.toml", "configured already",
+             "sed -i /^id/d /etc/holdfast/holdfastd.toml"),
+            (by_hand, "--give-up-cell", "holdfastd --give-up-cell"),
         ]:
             hosts.run(use, "lock1")
             before = hosts.run(state, "lock1")
@@ -265,3 +277,4 @@ def test_the_page_leaves_a_cell_in_use_as_it_is(tmp_path):
             assert refused.returncode == 1 and words in refused.stderr, use
             assert hosts.run(state, "lock1") == before
             hosts.run(undo, "lock1")
+        hosts.run(COPY + SECURE)

@@ -15,7 +15,7 @@ import time
 import pytest
 
 import guardian
-from cell import Cell, binary, wait_for
+from cell import RESTORE_NOW, Cell, binary, wait_for
 from faults import fill, small_disk
 
 AS_ROOT = pytest.mark.needs("mounts")
@@ -104,7 +104,7 @@ def test_the_record_of_a_cell_of_one_that_lost_its_log_goes_on_as_it_says(tmp_pa
         assert cell.wait_exit(1) == WRONG_DIRECTORY
         assert node.logged("found a new cell of what")
         record = next(node.data_dir.glob("state*.db"))
-        made = cell.lockctl("snapshot", "restore", record, "--data-dir", tmp_path / "new",
+        made = cell.lockctl(*RESTORE_NOW, record, "--data-dir", tmp_path / "new",
                             "--cluster", cell.founders)
         assert made.returncode == 0, made.stderr
         shutil.rmtree(node.data_dir)
@@ -169,7 +169,7 @@ def test_backups_and_left_records_are_read_where_nothing_can_be_written_as_root(
             with contextlib.closing(sqlite3.connect(f"file:{medium}/backup?mode=ro",
                                                     uri=True)) as backup:
                 assert backup.execute("SELECT count(*) FROM key").fetchone() == (5,)
-            made = cell.lockctl("snapshot", "restore", record, "--data-dir", tmp_path / "new",
+            made = cell.lockctl(*RESTORE_NOW, record, "--data-dir", tmp_path / "new",
                                 "--cluster", cell.founders)
             assert made.returncode == 0, made.stderr
 

@@ -8,7 +8,7 @@ import sqlite3
 
 import pytest
 
-from cell import Cell, wait_for
+from cell import FORCE_NOW, Cell, wait_for
 from damage import PAGE, damage_record, database, lose_rows, overwrite_each
 from load import bench_load
 from waits import wait_slots, wait_trimmed
@@ -125,7 +125,7 @@ def test_the_last_node_of_a_lost_majority_goes_on_without_a_damaged_row(cell):
     last = followers(cell)[0]
     node = cell.nodes[last]
     damage_last_row(cell, last, *(cell.nodes.keys() - {last}))
-    cell.start(last, args=["--force-new-cell"])
+    cell.start(last, args=FORCE_NOW)
     said = cell.wait_logged(last, "nobody is left to mend it")[-1]
     assert said["level"] == "error" and "the row of slot" in said["reason"]
     cell.wait_leader()

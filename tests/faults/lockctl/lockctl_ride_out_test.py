@@ -15,7 +15,7 @@ import time
 
 import pytest
 
-from cell import Cell, wait_for
+from cell import RESTORE_NOW, Cell, wait_for
 from cell_fixtures import cell_fixture
 from proxy import Proxy
 from shell import Shell, guard_of, running, traced
@@ -366,7 +366,7 @@ def test_a_restored_cell_has_no_lease_for_it(cell, shell, start, tmp_path):
     cell.kill(1)
     job.wait_paused()
     cell.wipe(1)
-    assert shell.code("snapshot", "restore", tmp_path / "backup", "--data-dir",
+    assert shell.code(*RESTORE_NOW, tmp_path / "backup", "--data-dir",
                       cell.nodes[1].data_dir, "--cluster", cell.founders) == 0
     cell.start()
     job.check_killed()

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from cell import Cell, wait_for
+from cell import RESTORE_NOW, Cell, wait_for
 from secured import Ca, SecuredCell
 
 EXIT_CONFIG = 78
@@ -19,7 +19,7 @@ def start_restored(backup, spare, address):
     """Node 1 of `spare` becomes a new cell of one at this address."""
     node = spare.nodes[1]
     node.address = address
-    succeed(spare, "snapshot", "restore", backup, "--data-dir", node.data_dir,
+    succeed(spare, *RESTORE_NOW, backup, "--data-dir", node.data_dir,
             "--cluster", f"1={address}")
     spare.start()
     spare.wait_leader()
@@ -78,7 +78,7 @@ def restore_for_node_3(cell, folder, is_alone=False):
     cell.kill(3)
     cell.wipe(3)
     succeed(cell, "key", "put", "since", "the backup")
-    succeed(cell, "snapshot", "restore", folder / "backup", "--data-dir", folder / "new",
+    succeed(cell, *RESTORE_NOW, folder / "backup", "--data-dir", folder / "new",
             "--cluster", f"3={node.address}" if is_alone else cell.founders)
     shutil.move(folder / "new" if is_alone else folder / "new/3", node.data_dir)
 

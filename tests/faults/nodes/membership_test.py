@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from cell import Cell, own_address, wait_for
+from cell import FORCE_NOW, Cell, own_address, wait_for
 from cell_fixtures import cell_fixture
 from damage import lose_rows
 from load import Load
@@ -160,7 +160,7 @@ def test_the_first_node_of_a_grown_cell_can_be_forced_to_go_on_alone(tmp_path):
         for i in (1, 2, 3):
             cell.kill(i)
         cell.nodes[1].clear_log()
-        cell.start(1, args=["--force-new-cell"])
+        cell.start(1, args=FORCE_NOW)
         cell.wait_leader()
         assert cell.nodes[1].logged("FORCING A NEW CELL")
         assert cell.lockctl("acquire", "-n", "x").returncode == 0

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from cell import Cell, wait_for
+from cell import FORCE_NOW, RESTORE_NOW, Cell, wait_for
 
 REFUSED = 78
 
@@ -70,7 +70,7 @@ def cell_of_three():
 
 def force(cell, i, *args):
     cell.nodes[i].clear_log()
-    cell.start(i, args=["--force-new-cell", *args])
+    cell.start(i, args=[*FORCE_NOW, *args])
 
 
 def check_has_ended(cell, i):
@@ -102,7 +102,7 @@ def backup(cell, tmp_path):
 
 def restore(cell, tmp_path, name, *ids, cluster=None):
     """Founds a new cell of the backup, and puts the directories of these nodes in place."""
-    done = cell.lockctl("snapshot", "restore", tmp_path / "cell.hf", "--data-dir", tmp_path / name,
+    done = cell.lockctl(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / name,
                         "--cluster", cluster or cell.founders)
     assert done.returncode == 0, done.stderr
     for i in ids:

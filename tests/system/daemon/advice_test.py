@@ -13,7 +13,7 @@ import sqlite3
 
 import pytest
 
-from cell import ROOT, Cell
+from cell import FORCE_NOW, RESTORE_NOW, ROOT, Cell
 
 OLDER = "tests/harness/older_holdfastd"
 REFUSED = 78
@@ -135,7 +135,7 @@ def test_force_with_the_version_that_the_cell_needs():
         cell.nodes[1].program = OLDER
         refused(cell, "use the version of holdfastd that wrote it", "--force-new-cell")
         cell.nodes[1].program = "daemon/holdfastd"
-        cell.start(1, args=["--force-new-cell"])
+        cell.start(1, args=FORCE_NOW)
         cell.wait_logged(1, "leading")
 
 
@@ -164,10 +164,10 @@ def test_another_backup_or_the_record_of_a_node_that_is_left(cell, tmp_path):
     assert cell.lockctl("snapshot", "save", damaged).returncode == 0
     damaged.write_bytes(damaged.read_bytes().replace(b"kept", b"kepd"))
     cell.kill(1)
-    done = cell.lockctl("snapshot", "restore", damaged, "--data-dir", tmp_path / "new")
+    done = cell.lockctl(*RESTORE_NOW, damaged, "--data-dir", tmp_path / "new")
     assert done.returncode == REFUSED and "state.db in its data directory" in done.stderr
     record = cell.nodes[1].data_dir / "state.db"
-    done = cell.lockctl("snapshot", "restore", record, "--data-dir", tmp_path / "new",
+    done = cell.lockctl(*RESTORE_NOW, record, "--data-dir", tmp_path / "new",
                         "--cluster", cell.founders)
     assert done.returncode == 0, done.stderr
     cell.nodes[1].data_dir = tmp_path / "new"
@@ -182,10 +182,10 @@ def test_what_an_interrupted_restore_left_is_removed(cell, tmp_path):
     assert cell.lockctl("snapshot", "save", backup).returncode == 0
     left = tmp_path / "new.restoring"
     left.mkdir()
-    done = cell.lockctl("snapshot", "restore", backup, "--data-dir", to)
+    done = cell.lockctl(*RESTORE_NOW, backup, "--data-dir", to)
     assert done.returncode == REFUSED and "remove it" in done.stderr
     shutil.rmtree(left)
-    assert cell.lockctl("snapshot", "restore", backup, "--data-dir", to).returncode == 0
+    assert cell.lockctl(*RESTORE_NOW, backup, "--data-dir", to).returncode == 0
 
 
 @pytest.mark.needs("other users")

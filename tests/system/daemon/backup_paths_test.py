@@ -15,6 +15,7 @@ import pytest
 from cell import Cell, binary
 
 REFUSED = 78
+RESTORE = "lockctl snapshot restore --longest-ttl 0s"
 
 
 @pytest.fixture(name="one", scope="module")
@@ -96,15 +97,15 @@ def test_a_stream_is_restored_onto_a_volume(shell, tmp_path):
     shell("mkdir -p one/lost+found three; lockctl snapshot save cell.hf")
     if os.geteuid() == 0:
         os.chown(tmp_path / "one", 65534, 65534)
-    shell("lockctl snapshot restore - --data-dir one <cell.hf")
+    shell(f"{RESTORE} - --data-dir one <cell.hf")
     owners = {path.stat().st_uid for path in (tmp_path / "one").iterdir() if path.is_file()}
     assert owners == {(tmp_path / "one").stat().st_uid}
     assert keys_in(tmp_path / "one") == 1
-    shell("lockctl snapshot restore <(cat cell.hf) --data-dir three --cluster 1=a:1,2=b:1,3=c:1")
+    shell(f"{RESTORE} <(cat cell.hf) --data-dir three --cluster 1=a:1,2=b:1,3=c:1")
     assert keys_in(tmp_path / "three/3") == 1
-    assert "exists already" in shell("lockctl snapshot restore cell.hf --data-dir one",
+    assert "exists already" in shell(f"{RESTORE} cell.hf --data-dir one",
                                      REFUSED).stderr
-    shell("head -c 9000 cell.hf | lockctl snapshot restore - --data-dir cut", REFUSED)
+    shell(f"head -c 9000 cell.hf | {RESTORE} - --data-dir cut", REFUSED)
     assert not (tmp_path / "cut").exists()
 
 
@@ -129,7 +130,7 @@ def test_a_directory_is_restored_with_all_that_its_log_has(shell, tmp_path):
     shutil.copy(tmp_path / "early.db", left / "state.db")
     before = {path: path.read_bytes() for path in left.iterdir()}
     for n, given in enumerate(("1", "1/state.db", "1/state-0.db")):
-        shell(f"lockctl snapshot restore {given} --data-dir new{n}")
+        shell(f"{RESTORE} {given} --data-dir new{n}")
         assert keys_in(tmp_path / f"new{n}") == 3
     assert {path: path.read_bytes() for path in left.iterdir()} == before
 
@@ -138,9 +139,9 @@ def test_a_directory_is_restored_with_all_that_its_log_has(shell, tmp_path):
     (left / "state-1.db").unlink()
 
     (left / "log.db-wal").unlink()
-    said = shell("lockctl snapshot restore 1 --data-dir lossy", REFUSED).stderr
+    said = shell(f"{RESTORE} 1 --data-dir lossy", REFUSED).stderr
     assert "1/log.db-wal: is missing" in said and "name the record itself: 1/state.db" in said
-    said = shell("lockctl snapshot restore 1/state.db --data-dir lossy").stderr
+    said = shell(f"{RESTORE} 1/state.db --data-dir lossy").stderr
     assert "the last changes may be missing" in said
     assert keys_in(tmp_path / "lossy") == 0
 

@@ -9,7 +9,7 @@ import sqlite3
 
 import pytest
 
-from cell import Cell, binary, wait_for
+from cell import FORCE_NOW, RESTORE_NOW, Cell, binary, wait_for
 
 
 def token_of(cell, lock, *args):
@@ -25,7 +25,7 @@ def save(cell, path):
 
 
 def restore(cell, path, to, *args):
-    done = cell.lockctl("-o", "json", "snapshot", "restore", path, "--data-dir", to, *args)
+    done = cell.lockctl("-o", "json", *RESTORE_NOW, path, "--data-dir", to, *args)
     assert done.returncode == 0, done.stderr
     return [json.loads(line) for line in done.stdout.splitlines()]
 
@@ -117,7 +117,7 @@ def test_a_damaged_backup_is_refused_and_says_where(cell, tmp_path):
     done = cell.lockctl("snapshot", "inspect", path)
     assert done.returncode == 78
     assert "fails its checksum" in done.stderr and "take another one" in done.stderr
-    done = cell.lockctl("snapshot", "restore", path, "--data-dir", tmp_path / "new")
+    done = cell.lockctl(*RESTORE_NOW, path, "--data-dir", tmp_path / "new")
     assert done.returncode == 78
     assert not (tmp_path / "new").exists()
 
@@ -131,7 +131,7 @@ def test_a_restore_that_makes_no_sense_says_what_would(cell, tmp_path, args, wor
     cell.wait_leader()
     token_of(cell, "a")
     save(cell, tmp_path / "cell.hf")
-    done = cell.lockctl("snapshot", "restore", tmp_path / "cell.hf", "--data-dir",
+    done = cell.lockctl(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir",
                         tmp_path / "new", *args)
     assert done.returncode == 2 and words in done.stderr
     assert not (tmp_path / "new").exists()
@@ -143,7 +143,7 @@ def test_a_majority_that_goes_on_is_not_left_behind_by_force(cell):
     away = next(i for i in cell.nodes if i != leader)
     cell.stop(away)
     cell.nodes[away].clear_log()
-    cell.start(away, args=["--force-new-cell"])
+    cell.start(away, args=FORCE_NOW)
     assert cell.wait_exit(away) == 78
     assert cell.nodes[away].logged("the majority isn't lost: 2 of the cell's 3 voters are up")
     cell.start(away)
@@ -160,7 +160,7 @@ def test_a_lost_majority_is_left_behind_by_force(cell):
         cell.kill(i)
     node = cell.nodes[left]
     node.clear_log()
-    cell.start(left, args=["--force-new-cell"])
+    cell.start(left, args=FORCE_NOW)
     cell.wait_leader()
     assert node.logged("FORCING A NEW CELL")
     status = cell.status(left)
@@ -177,7 +177,7 @@ def test_a_lost_majority_is_left_behind_by_force(cell):
     assert len(notes) == 1 and "--force-new-cell" in notes[0]
     # Left in a unit file it would end all leases at each start.
     node.clear_log()
-    cell.start(left, args=["--force-new-cell"])
+    cell.start(left, args=FORCE_NOW)
     assert cell.wait_exit(left) == 78
     assert node.logged("is a cell of its own already")
     cell.start(left)

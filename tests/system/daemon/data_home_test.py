@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from cell import Cell, binary, wait_for
+from cell import FORCE_NOW, Cell, binary, wait_for
 
 pytestmark = pytest.mark.needs("mounts", "other users")
 
@@ -44,6 +44,7 @@ class Machine:
 
     def configure(self, data_dir=None):
         text = f'listen = "{self.node.address}"\nlog-format = "json"\n'
+        text += f'cluster = "1={self.node.address}"\n'
         text += f'data-dir = "{data_dir}"\n' if data_dir else ""
         (self.etc / "holdfastd.toml").write_text(text)
 
@@ -84,11 +85,11 @@ def fixture_machine():
         yield Machine(cell)
 
 
-def test_an_unused_cell_gives_way_and_a_missing_disk_founds_none(machine):
+def test_tokens_continue_in_another_directory_and_a_missing_disk_founds_no_cell(machine):
     with machine.serving():
         before = machine.token()
-        # lockctl waits only a second for its close, and a lease is a use of the cell.
-        wait_for(lambda: not machine.lockctl("-o", "json", "lease", "ls"), "its lease is closed")
+    machine.spawn("--give-up-cell")
+    assert machine.cell.wait_exit(1) == 0
     machine.configure(machine.disk)
     with machine.serving():
         assert machine.token() > before
@@ -121,7 +122,7 @@ def test_a_used_cell_is_left_behind_only_as_the_operator_says(machine, choice, i
         machine.lockctl("key", "put", "k", "v")
     machine.configure(machine.disk)
     advice = machine.refusal()
-    assert "holds a cell with 1 key" in advice
+    assert "has no data, but /var/lib/holdfast has" in advice
     machine.follow(advice, choice)
     with machine.serving():
         assert machine.cell.lockctl("key", "get", "k").returncode == (0 if is_kept else 1)
@@ -158,21 +159,25 @@ def test_what_root_does_by_hand_leaves_files_that_the_service_can_open(machine):
         machine.cell.join(2)
         machine.cell.wait_learner(2)
         machine.cell.kill(2)
-    machine.spawn("--force-new-cell", as_service=False)
+    machine.spawn(*FORCE_NOW, as_service=False)
     wait_for(lambda: machine.cell.leader() == 1, "the forced node doesn't lead")
     machine.cell.kill(1)
     check_service()
     assert len(list(machine.default.glob("state*.db"))) == 1
 
 
-def test_a_relative_directory_of_an_earlier_release_is_not_left_behind(tmp_path):
-    """It began where the daemon was started, and now begins at the file."""
-    (tmp_path / "etc").mkdir()
-    (tmp_path / "etc/holdfastd.toml").write_text('data-dir = "1"\n')
-    with Cell(nodes=1, directory=tmp_path) as cell:
-        cell.wait_leader()
-        assert cell.lockctl("key", "put", "k", "v").returncode == 0
-    done = subprocess.run([binary("daemon/holdfastd"), "--config", "etc/holdfastd.toml", "--listen",
-                           cell.nodes[1].address], cwd=tmp_path, capture_output=True, text=True,
-                          timeout=60, check=False)
-    assert done.returncode == REFUSED and f"{tmp_path}/1 holds a cell" in done.stderr
+@pytest.mark.parametrize("listen", ["", 'listen = "0.0.0.0:7420"\n'], ids=["as shipped", "listens"])
+def test_an_unconfigured_service_starts_nothing_and_has_not_failed(machine, listen):
+    (machine.etc / "holdfastd.toml").write_text(listen)
+    machine.enter.insert(1, "-n")  # a wrong start would listen on the default port
+    machine.spawn()
+    assert machine.cell.wait_exit(1) == 0
+    assert machine.node.logged("lockctl init") and not list(machine.default.iterdir())
+
+
+def test_a_service_with_data_serves_it_without_cluster(machine):
+    with machine.serving():
+        machine.lockctl("key", "put", "k", "v")
+    (machine.etc / "holdfastd.toml").write_text(f'listen = "{machine.node.address}"\n')
+    with machine.serving():
+        assert machine.lockctl("key", "get", "k") == "v\n"

@@ -1,7 +1,6 @@
-"""A package starts the daemon before anybody has configured it; and yet there is one cell."""
+"""Nodes that ran alone are configured for another cell; and yet there is only one cell."""
 
 import json
-import subprocess
 import time
 
 import pytest
@@ -12,7 +11,6 @@ REFUSED = 78
 
 
 def start_unconfigured(cell, i, *args):
-    """As a package does it; only the address is the test's own."""
     node = cell.nodes[i]
     command = [str(binary("daemon/holdfastd")), "--data-dir", str(node.data_dir),
                "--listen", node.address, "--log-format", "json", *args]
@@ -29,9 +27,6 @@ def run_alone(cell, i, *args):
 def token(cell, lock="billing", endpoints=None):
     done = cell.lockctl("run", lock, "--", "sh", "-c", "echo $HOLDFAST_TOKEN", endpoints=endpoints)
     assert done.returncode == 0, done.stderr
-    if endpoints:  # lockctl waits only a second for its close, and a lease is a use of the cell
-        wait_for(lambda: not cell.lockctl("-o", "json", "lease", "ls", endpoints=endpoints).stdout,
-                 "its lease is closed")
     return int(done.stdout)
 
 
@@ -51,13 +46,20 @@ def stop_all(cell):
         assert cell.stop(i) == 0
 
 
+def give_up(cell, *ids):
+    for i in ids or cell.nodes:
+        assert not cell.nodes[i].running or cell.stop(i) == 0
+        cell.start(i, args=["--give-up-cell"])
+        assert cell.wait_exit(i) == 0
+
+
 def test_they_found_the_configured_cell(cell):
-    stop_all(cell)
+    give_up(cell)
     cell.start()
     cell.wait_leader()
     wait_for(lambda: len(cell.members() or {}) == 3, lambda: f"no cell of three: {cell.members()}")
     for node in cell.nodes.values():
-        (told,) = node.logged("gives way")
+        (told,) = node.logged("moved aside")
         assert (node.data_dir / told["put_aside"] / "log.db").exists()
     assert token(cell) > 0
 
@@ -66,7 +68,7 @@ def test_no_token_comes_again(cell):
     """What guards a resource may have seen the greatest of them, whichever node gave it out."""
     last = max(token(cell, endpoints=cell.nodes[3].address) for _ in range(5))
     assert token(cell, endpoints=cell.nodes[1].address) < last
-    stop_all(cell)
+    give_up(cell)
     cell.start()
     cell.wait_leader()
     assert token(cell) > last
@@ -81,19 +83,20 @@ def test_no_token_comes_again(cell):
 def test_they_may_be_configured_one_after_the_other(cell):
     """The first ones wait for the others, which still serve alone."""
     for i in (2, 3):
-        assert cell.stop(i) == 0
+        give_up(cell, i)
         cell.start(i)
         cell.wait_logged(i, "founding the cell: waiting")
     assert token(cell, endpoints=cell.nodes[1].address) > 0
-    assert cell.stop(1) == 0
+    give_up(cell, 1)
     cell.start(1)
     cell.wait_leader()
     assert cell.nodes[2].running and cell.nodes[3].running
 
 
-def test_a_crash_while_they_give_way_does_no_harm(cell):
+def test_a_crash_while_they_bootstrap_does_no_harm(cell):
     """Killed a little later each time, until they have founded the cell, and after that."""
     last = token(cell, endpoints=cell.nodes[2].address)
+    give_up(cell)
     for turn in range(12):
         for i in cell.nodes:
             cell.kill(i)
@@ -103,33 +106,39 @@ def test_a_crash_while_they_give_way_does_no_harm(cell):
     assert token(cell) > last
 
 
-@pytest.mark.parametrize("use", [
-    ["key", "put", "a", "b"], ["lease", "open", "--ttl", "1h"], ["acquire", "x", "--ttl", "1h"],
-    ["drain", "billing/", "--reason", "audit"],
-])
-def test_a_cell_that_is_in_use_is_kept_until_somebody_gives_it_up(cell, use):
-    run_alone(cell, 2, *use)
-    stop_all(cell)
-    cell.nodes[2].clear_log()
+@pytest.mark.parametrize("is_used", [False, True], ids=["unused", "in use"])
+def test_a_single_node_cell_is_kept_until_somebody_gives_it_up(cell, is_used):
+    if is_used:
+        run_alone(cell, 2, "acquire", "x", "--ttl", "1h")
+    give_up(cell, 1, 3)
+    assert cell.stop(2) == 0
     cell.start()
     assert cell.wait_exit(2) == REFUSED
     (said,) = cell.nodes[2].logged("--give-up-cell")
     assert "two cells" in said["reason"]
-    assert not cell.nodes[2].logged("gives way")
-    # As it says:
-    cell.start(2, args=["--give-up-cell"])
-    assert cell.wait_exit(2) == 0
+    assert not cell.nodes[2].logged("moved aside")
+    give_up(cell, 2)
     cell.start(2)
     cell.wait_leader()
     assert cell.nodes[1].running and cell.nodes[3].running
 
 
+def test_a_node_that_waited_under_a_wrong_id_starts_under_the_right_one():
+    with Cell(start=False) as cell:
+        start_unconfigured(cell, 2, "--id", "1", "--cluster", cell.founders)
+        cell.wait_logged(2, "listening")
+        assert cell.stop(2) == 0
+        cell.start()
+        cell.wait_leader()
+
+
 def test_a_cell_that_is_in_use_can_be_kept_and_grow(cell):
     run_alone(cell, 1, "key", "put", "kept", "value")
-    stop_all(cell)
+    give_up(cell, 2, 3)
+    assert cell.stop(1) == 0
     cell.start()
     assert cell.wait_exit(1) == REFUSED
-    # As docs/install.md says, "Started before it was configured":
+    # As docs/install.md says, "From one node to three":
     first = cell.nodes[1]
     start_unconfigured(cell, 1, "--advertise", first.address)
     cell.wait_logged(1, "leading")
@@ -149,7 +158,7 @@ def test_a_cell_that_is_in_use_can_be_kept_and_grow(cell):
     wait_for(lambda: len(cell.members() or {}) == 3, "three members")
 
 
-def test_a_cell_that_has_just_grown_does_not_give_way(cell):
+def test_a_cell_that_has_just_grown_is_not_refused(cell):
     """Killed before its record knows the second voter: only its log does."""
     first = cell.nodes[1]
     cell.kill(2)
@@ -164,12 +173,11 @@ def test_a_cell_that_has_just_grown_does_not_give_way(cell):
     cell.nodes[2].joins = None
     cell.start(1, 2)
     cell.wait_leader()
-    assert not first.logged("gives way")
+    assert not first.logged("moved aside")
     assert sorted(cell.members()) == [1, 2]
 
 
-def test_a_cell_that_shrank_to_one_node_does_not_give_way():
-    """Nobody uses it at the moment, but it was never a cell that nobody had configured."""
+def test_a_cell_that_shrank_to_one_node_is_not_refused():
     with Cell(nodes=3) as cell:
         cell.wait_leader()
         last = token(cell)
@@ -181,23 +189,22 @@ def test_a_cell_that_shrank_to_one_node_does_not_give_way():
         cell.nodes[1].clear_log()
         cell.start(1)  # with the old list
         cell.wait_logged(1, "leading")
-        assert not cell.nodes[1].logged("gives way")
+        assert not cell.nodes[1].logged("moved aside")
         assert token(cell, endpoints=cell.nodes[1].address) > last
 
 
 def test_one_joins_a_living_cell(cell):
-    """A machine that is added later had its package installed first, too."""
     with Cell(nodes=3) as living:
         living.wait_leader()
         greatest = [token(living) for _ in range(5)][-1]
         assert token(cell, endpoints=cell.nodes[1].address) < greatest
-        assert cell.stop(1) == 0
+        give_up(cell, 1)
         node = living.nodes[4] = cell.nodes[1]
         node.id, node.joins = 4, living.endpoints
         living.start(4)
         living.wait_learner(4)
         living.wait_caught_up()
-        assert node.logged("gives way")
+        assert node.logged("moved aside")
 
 
 def test_one_joins_no_cell_that_would_give_out_its_tokens_again(cell):
@@ -205,7 +212,7 @@ def test_one_joins_no_cell_that_would_give_out_its_tokens_again(cell):
     with Cell(nodes=3) as living:
         living.wait_leader()
         assert token(living) < last
-        assert cell.stop(1) == 0
+        give_up(cell, 1)
         node = living.nodes[4] = cell.nodes[1]
         node.id, node.joins = 4, living.endpoints
         living.start(4)
@@ -213,14 +220,3 @@ def test_one_joins_no_cell_that_would_give_out_its_tokens_again(cell):
         while token(living) < last:
             pass
         living.wait_learner(4)
-
-
-def test_a_cell_that_was_founded_by_a_list_gives_way_to_none():
-    with Cell(nodes=1) as cell:
-        cell.wait_leader()
-        assert cell.stop(1) == 0
-        one = cell.nodes[1]
-        command = [str(binary("daemon/holdfastd")), "--data-dir", str(one.data_dir),
-                   "--cluster", f"1={one.address},2=127.0.0.1:1,3=127.0.0.1:2"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
-        assert done.returncode == REFUSED and "--give-up-cell" in done.stderr

@@ -7,7 +7,7 @@ import tarfile
 
 import pytest
 
-from cell import ROOT, Cell, wait_for
+from cell import FORCE_NOW, RESTORE_NOW, ROOT, Cell, wait_for
 
 DATA = ROOT / "tests/data"
 RELEASES = sorted({path.name.rsplit("-", 1)[0] for path in DATA.glob("*.tar.xz")})
@@ -69,7 +69,7 @@ def test_the_last_node_of_three_goes_on_alone(cell, release):
     node = cell.nodes[1]
     node.id = 3
     unpack(f"{release}-node3", node.data_dir)
-    cell.start(1, args=["--force-new-cell"])
+    cell.start(1, args=FORCE_NOW)
     cell.wait_leader()
     check_lives(cell)
 
@@ -77,10 +77,27 @@ def test_the_last_node_of_three_goes_on_alone(cell, release):
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_backup_is_restored(cell, release, tmp_path):
     unpack(f"{release}-backup", tmp_path / "backup")
-    done = cell.lockctl("snapshot", "restore", tmp_path / "backup" / "cell.hf", "--data-dir",
+    done = cell.lockctl(*RESTORE_NOW, tmp_path / "backup" / "cell.hf", "--data-dir",
                         cell.nodes[1].data_dir, "--cluster", cell.founders)
     assert done.returncode == 0, done.stderr
     cell.start()
     cell.wait_leader()
     check_lives(cell)
     wait_for(lambda: cell.lockctl("held", "billing/ledger").returncode == 1, "a lease outlived it")
+
+
+@pytest.mark.parametrize("level", [2, 6])
+def test_an_unrecorded_log_has_the_effects_that_it_had_in_its_release(cell, level, tmp_path):
+    unpack(f"unrecorded/level{level}", tmp_path / "archive")
+    (tmp_path / "archive/data").rename(cell.nodes[1].data_dir)
+    cell.start()
+    cell.wait_leader()
+    wait_for(lambda: len(cell.change("-o", "json", "ls", "large/").splitlines()) == 1,
+             "the large lease has ended")
+    expected = json.loads((tmp_path / "archive/expected.json").read_text(encoding="utf-8"))
+    for query, rows in expected.items():
+        assert cell.change("-o", "json", "sql", query) == rows, query
+    assert cell.status()["level"] == level
+    for removed in 8, 9:
+        refused = cell.lockctl("member", "add", f"{removed}=127.3.2.{removed}:7442")
+        assert refused.returncode != 0 and "was a member before" in refused.stderr

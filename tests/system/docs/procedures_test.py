@@ -101,7 +101,7 @@ class Machines:
 
     def found(self, *names):
         for i, name in enumerate(names, 1):
-            self.start(name, f"holdfastd --id {i} --cluster {FOUNDERS}")
+            self.start(name, f"holdfastd --id {i} --cluster {FOUNDERS} --tls off")
         self.type("lockctl leader")
 
     def members(self):
@@ -114,14 +114,14 @@ def machines_with_names(tmp_path):
         yield machines
 
 
-def test_a_cell_that_was_started_before_it_was_configured_is_kept_and_grows(machines):
+def test_a_cell_of_one_node_is_kept_and_grows(machines):
     machines.start("lock1", "holdfastd --listen 127.0.0.1:7420")
     machines.type("lockctl --endpoints 127.0.0.1:7420 key put kept value")
     machines.stop("lock1")
     machines.start("lock1", f"holdfastd --id 1 --cluster {FOUNDERS}")
     assert machines.daemons.pop("lock1").wait(20) == 78
-    assert "Started before it was configured" in machines.log("lock1")
-    (steps,) = blocks("install.md", "### Started before it was configured")
+    assert "From one node to three" in machines.log("lock1")
+    (steps,) = blocks("install.md", "### From one node to three")
     for line in steps:
         machines.type(line)
     assert machines.type("lockctl key get kept")
@@ -161,15 +161,6 @@ def test_a_backup_is_restored(machines):
     assert machines.run("lock1", "lockctl key get lost").returncode == 1
 
 
-@pytest.mark.parametrize("page, heading", [("backup.md", "### On hosts from lockctl init"),
-                                           ("kubernetes.md", "## Restore a backup")])
-def test_commands_that_start_a_restored_cell_follow_an_unconditional_warning(page, heading):
-    section = (ROOT / "docs" / page).read_text(encoding="utf-8").split(heading)[1]
-    before = " ".join(re.split("(?:lockctl snapshot|kubectl holdfast) restore", section)[0].split())
-    (warning,) = (bold for bold in before.split("**")[1::2] if "longest TTL" in bold)
-    assert "since the last" in warning and "if" not in warning.lower().split()
-
-
 def test_a_compressed_backup_is_restored(machines):
     machines.found(*MACHINES[:3])
     machines.type("lockctl key put kept value")
@@ -199,7 +190,7 @@ def test_a_cell_that_lost_its_majority_becomes_three_again(machines):
         machines.kill(name)
     for name in ("lock2", "lock3"):
         shutil.rmtree(machines.data_dir(name))
-    machines.start("lock1", f"holdfastd --id 1 --cluster {FOUNDERS} --force-new-cell")
+    machines.start("lock1", f"holdfastd --id 1 --cluster {FOUNDERS} --tls off --force-new-cell")
     machines.type("lockctl leader")
     machines.stop("lock1")
     machines.found("lock1")
@@ -220,7 +211,7 @@ def test_what_an_old_cell_knew_is_brought_back(machines):
     machines.found(*MACHINES[:3])
     for name in MACHINES[:3]:
         machines.stop(name)
-    machines.start("lock1", f"holdfastd --id 1 --cluster {FOUNDERS} --force-new-cell")
+    machines.start("lock1", f"holdfastd --id 1 --cluster {FOUNDERS} --tls off --force-new-cell")
     machines.type("lockctl --endpoints lock1:7420 leader")
     machines.stop("lock1")
     machines.found("lock1", "lock2", "lock3")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cell import Cell
+from cell import RESTORE_NOW, Cell
 from cell_fixtures import cell_fixture
 from http_api import JSON, ROUTES, Api, apis, open_socket, read_answer
 from secured import SecuredCell
@@ -97,7 +97,7 @@ def test_a_restored_node_names_its_new_cell(tmp_path):
         lone.change("snapshot", "save", tmp_path / "cell.hf")
         lone.stop(1)
         lone.wipe(1)
-        lone.change("snapshot", "restore", tmp_path / "cell.hf", "--cluster", lone.founders,
+        lone.change(*RESTORE_NOW, tmp_path / "cell.hf", "--cluster", lone.founders,
                     "--data-dir", lone.nodes[1].data_dir)
         lone.start()
         lone.wait_leader()

@@ -9,7 +9,7 @@ import urllib.request
 
 import pytest
 
-from cell import Cell, binary
+from cell import FORCE_NOW, Cell, binary
 from cell_fixtures import cell_fixture
 from proxy import Proxy
 from secured import SecuredCell, flags, holdfast, lockctl
@@ -114,7 +114,7 @@ def test_a_forced_cell_is_still_the_named_one():
         named = f"{old.endpoints},cell:{id_of(old)}"
         for i in old.nodes:
             old.kill(i)
-        old.start(1, args=["--force-new-cell"])
+        old.start(1, args=FORCE_NOW)
         old.wait_leader()
         assert id_of(old) not in named
         assert old.lockctl("run", "job", "--", "true", endpoints=named).returncode == 0

@@ -65,7 +65,8 @@ def test_a_restored_cell_goes_on_above_the_revision_that_was_said(cell, shell, t
     assert shell.code("snapshot", "save", tmp_path / "cell.hf") == DONE
     least = 1 << 61
     made = shell.object("snapshot", "restore", tmp_path / "cell.hf", "--data-dir",
-                        tmp_path / "1", "--cluster", cell.founders, "--revision", least)
+                        tmp_path / "1", "--cluster", cell.founders, "--revision", least,
+                        "--longest-ttl", "0s")
     assert made["id"] == 1
     cell.stop(1)
     cell.wipe(1)

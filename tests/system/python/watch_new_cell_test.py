@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import holdfast
-from cell import Cell, wait_for
+from cell import FORCE_NOW, Cell, wait_for
 from holdfast import aio
 from shell import Shell
 
@@ -179,7 +179,7 @@ def test_a_watch_survives_restarts_but_not_a_forced_cell():
             assert cell.put("config/mode", "kept").revision == watch.next(LONG).revision
         for i in daemons.nodes:
             daemons.kill(i)
-        daemons.start(1, args=["--force-new-cell"])
+        daemons.start(1, args=FORCE_NOW)
         assert oldest_of(watch) == first_revision(daemons)
 
 

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import network
-from cell import binary, wait_for
+from cell import RESTORE_NOW, binary, wait_for
 from secured import DAY, SecuredCell, clock_ahead, flags, holdfast, lockctl
 
 DENIED = 77
@@ -156,7 +156,7 @@ def test_root_on_the_socket_is_the_way_back_in(office):
     assert office.cell.lockctl("acl", "disable").returncode == DENIED
     assert lockctl("--endpoints", office.cell.socket(1), "acl", "rm", "admin", "").returncode == 0
     assert lockctl("--endpoints", office.cell.socket(1), "acl", "disable").returncode == 0
-    assert office.by(office.nobody, "run", "a", "--", "true").returncode == 0
+    assert office.by(office.bob, "run", "billing/a", "--", "true").returncode == 0
 
 
 def test_changes_and_refusals_are_noted_and_a_burst_fills_nothing(office):
@@ -177,7 +177,7 @@ def test_changes_and_refusals_are_noted_and_a_burst_fills_nothing(office):
 
 def test_rules_survive_a_restart_and_a_restore_lists_them(office, tmp_path):
     office.admin("snapshot", "save", tmp_path / "cell.hf")
-    restored = lockctl("snapshot", "restore", tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
+    restored = lockctl(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
                        "--cluster", "1=127.0.0.1:1")
     assert restored.returncode == 0 and "@staff billing/ read" in restored.stderr
     office.cell.kill(1)

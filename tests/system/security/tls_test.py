@@ -14,7 +14,7 @@ import time
 
 import pytest
 
-from cell import Cell, own_address, preloading, wait_for
+from cell import FORCE_NOW, Cell, own_address, preloading, wait_for
 from load import Load
 from secured import (DAY, Ca, SecuredCell, clock_ahead, flags, holdfast, lockctl, put_in_place,
                      variables)
@@ -104,7 +104,8 @@ def test_files_go_where_they_are_asked_for_and_last_as_long(tmp_path):
 
 def test_without_a_certificate_the_name_is_anybody_or_the_unix_user(closed):
     cell, ca = closed
-    told = whoami(cell.endpoints, holdfast.TLS(ca.file))
+    with SecuredCell(ca, "optional", nodes=1, files=cell.files) as optional:
+        told = whoami(optional.endpoints, holdfast.TLS(ca.file))
     assert (told["name"], told["groups"], told["via"]) == ("*", [], "none")
     # The socket is the way back in, whatever became of the files.
     told = whoami(cell.socket(1), holdfast.TLS("/nowhere/ca.crt"))
@@ -197,7 +198,7 @@ def test_a_node_of_another_ca_is_not_taken_in(ca, tmp_path):
         wait_for(lambda: cell.lockctl("member", "promote", 2).returncode == 0, "node 2 votes")
         cell.kill(2)
         cell.stop(1)
-        cell.start(1, args=["--force-new-cell"])
+        cell.start(1, args=FORCE_NOW)
         wait_for(lambda: list(cell.members() or []) == [1], "node 1 goes on alone")
 
 
@@ -304,7 +305,7 @@ def test_a_clock_may_be_a_day_behind(ca):
 def test_a_cell_that_is_open_beyond_loopback_says_so():
     # An address for documentation: no machine has it, so the node only waits for it.
     with Cell(nodes=1, start=False) as cell:
-        cell.start(args=["--listen", cell.endpoints, "--listen", "192.0.2.1:7441"])
+        cell.start(args=["--listen", cell.endpoints, "--listen", "192.0.2.1:7441", "--tls=off"])
         cell.wait_leader()
         assert cell.nodes[1].logged("beyond loopback without TLS and rules")
         assert "beyond loopback without TLS and rules" in cell.lockctl("status").stdout

@@ -84,6 +84,8 @@ const Row kRows[] = {
      [](Facts& f) { third(f).refused_version = "0.8.0"; f.has_leader = false; }},
     {"1", [](Facts& f) { add_awaited_learner(f, secs(600)); }},
     {"link_down@0 1", [](Facts& f) { add_awaited_learner(f, secs(601)); }},
+    {"tls_unset@1 1", [](Facts& f) { f.tls.lacks_setting = true; }},
+    {"restore_wait@0 1", [](Facts& f) { f.restore_wait_left_ms = 0; }},
     {"node_moved@3 1", [](Facts& f) { third(f).moved_to = "n9:1"; }},
     {"not_dialled@1! 1", [](Facts& f) { f.awaited_dialler = {2}; }},
 

@@ -1,0 +1,110 @@
+"""The changelog's steps for an upgrade from the previous release, and what ignoring them does."""
+
+import json
+import re
+import shlex
+import subprocess
+
+import pytest
+
+from cell import ROOT, Cell, wait_for
+from load import Load
+from network import Network
+from released import PREVIOUS, build_of
+from secured import Ca, SecuredCell, flags
+from upgrades import install
+
+DAEMON = "daemon/holdfastd"
+
+
+@pytest.fixture(name="release")
+def released_build():
+    return build_of(PREVIOUS)
+
+
+def run_old_lockctl(release, *args):
+    return subprocess.run([release / "bindings/cli/lockctl", "--timeout", "20s", *args], env={},
+                          capture_output=True, text=True, timeout=60, check=True).stdout
+
+
+def test_the_first_step_finds_exactly_the_holders_that_would_be_rejected(release, tmp_path):
+    ca = Ca(tmp_path)
+    step = re.search(r"lockctl (sql .*)", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"))[1]
+    secured = SecuredCell(ca, nodes=1)
+    secured.nodes[1].program = release / DAEMON
+    with secured as cell:
+        by_tcp = ["--endpoints", cell.endpoints]
+        clients = {"none": [*by_tcp, "--cacert", ca.file],
+                   "certificate": [*by_tcp, *flags(ca.client("worker"))],
+                   "socket": ["--endpoints", cell.socket(1)]}
+        leases = {name: json.loads(run_old_lockctl(release, *client, "-o", "json", "acquire", name,
+                                                   "--ttl", "1h"))["lease"]
+                  for name, client in clients.items()}
+        listed = run_old_lockctl(release, *clients["certificate"], *shlex.split(step))
+        assert [row.split()[0] for row in listed.splitlines()[1:]] == [leases["none"]]
+
+        install(cell, 1, DAEMON)
+        for name in "certificate", "socket":
+            run_old_lockctl(release, *clients[name], "lease", "renew", leases[name])
+        with pytest.raises(subprocess.CalledProcessError) as rejected:
+            run_old_lockctl(release, *clients["none"], "lease", "renew", leases["none"])
+        assert "client certificate" in rejected.value.stderr
+
+
+@pytest.mark.needs("networks")
+@pytest.mark.parametrize("follows_steps", [True, False], ids=["by the steps", "ignoring them"])
+def test_a_plaintext_cell_keeps_its_locks(release, follows_steps):
+    with Network(1, 2, 3, "client") as network, Cell(start=False, network=network) as cell:
+        del cell.env["HOLDFASTD_TLS"]
+        for node in cell.nodes.values():
+            node.program = release / DAEMON
+        cell.start()
+        cell.wait_leader()
+        holding = [*network.enter("client"), release / "bindings/cli/lockctl", "--endpoints",
+                   cell.endpoints, "run", "kept", "--", "sh", "-c", "echo held; cat"]
+        with Load(cell) as load, subprocess.Popen(holding, env={}, stdin=subprocess.PIPE,
+                                                  stdout=subprocess.PIPE) as holder:
+            assert holder.stdout.readline() == b"held\n"
+            if follows_steps:
+                cell.env["HOLDFASTD_TLS"] = "off"
+            for i in 2 * list(cell.nodes):
+                install(cell, i, DAEMON)
+                load.wait_grants(20)
+            load.finish()
+            holder.stdin.close()
+            assert holder.wait(60) == 0
+        wait_for(lambda: (cell.status() or {}).get("mayFail") == 1, "a node may fail")
+        codes = {each["code"] for each in cell.status()["findings"]}
+        assert ("tls_unset" in codes) != follows_steps
+
+
+def test_old_nodes_keep_a_restored_cell_closed_until_the_operator_ends_the_wait(release, cell):
+    cell.wait_leader()
+    with Cell(nodes=1, start=False) as restored:
+        restored.change("snapshot", "restore", cell.save_backup(), "--longest-ttl", "1s",
+                        "--data-dir", restored.nodes[1].data_dir, "--cluster", restored.founders)
+        restored.nodes[1].program = release / DAEMON
+        restored.start()
+        restored.wait_leader()
+        assert restored.lockctl("run", "-w", "2s", "job", "--", "true").returncode != 0
+        for prefix in "/restore", "":
+            restored.change("drain", "--end", prefix)
+        assert restored.lockctl("run", "-n", "job", "--", "true").returncode == 0
+
+
+def test_an_old_follower_agrees_on_the_end_of_the_wait(release, cell):
+    cell.wait_leader()
+    with Cell(start=False, args=["--election", "3s"]) as restored:
+        new = restored.directory / "new"
+        restored.change("snapshot", "restore", cell.save_backup(), "--longest-ttl", "5s",
+                        "--data-dir", new, "--cluster", restored.founders)
+        for i, node in restored.nodes.items():
+            (new / str(i)).rename(node.data_dir)
+        restored.nodes[3].program = release / DAEMON
+        restored.start(1, 2)
+        restored.wait_leader(timeout=60)
+        restored.start(3)
+        assert restored.lockctl("run", "job", "--", "true", timeout=60).returncode == 0
+        restored.wait_caught_up()
+        checked = json.loads(restored.lockctl("-o", "json", "check").stdout)
+        assert checked["agrees"] and checked["complete"]
