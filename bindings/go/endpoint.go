@@ -19,12 +19,14 @@ const (
 )
 
 // cellItem matches "cell:" with a port (a host named cell), with a cell ID, or with anything else,
-// which is an error. A "cell=" that withCanonicalCell didn't rewrite is an error too.
-var cellItem = regexp.MustCompile(`^cell:(?:(0*\d{1,5})(?:/|$)|([0-9a-fA-F]{16})$|)|^(?i:cell=)`)
+// which is an error.
+var cellItem = regexp.MustCompile(`^cell:(?:(0*\d{1,5})(?:/|$)|([0-9a-fA-F]{16})$|)`)
 
 var (
 	// pastedCell matches "cell ID" and "cell=ID". The console prints "Cell ID".
 	pastedCell = regexp.MustCompile(`(?i)(^|[,\s\pZ])cell[=\s\pZ]+([0-9a-f]{16})($|[,\s\pZ])`)
+	// brokenPin matches what withCanonicalCell leaves of those forms if the ID is invalid.
+	brokenPin  = regexp.MustCompile(`(?i)(^|[,\s\pZ])cell($|[=,\s\pZ])`)
 	bareCellID = regexp.MustCompile(`^[0-9a-fA-F]{16}$`)
 )
 
@@ -58,7 +60,10 @@ func withCanonicalCell(list string) string {
 // takeCell separates the addresses from the ID in a cell:ID entry. The ID is empty without one.
 func takeCell(texts []string) (addresses []string, id string, err error) {
 	for _, text := range texts {
-		if item := cellItem.FindStringSubmatch(text); item == nil || item[1] != "" {
+		if brokenPin.MatchString(text) {
+			return nil, "", fmt.Errorf("holdfast: %q: write cell:ID with the 16 hex digits that "+
+				"lockctl status prints, or cell:7420 for a host named cell", text)
+		} else if item := cellItem.FindStringSubmatch(text); item == nil || item[1] != "" {
 			addresses = append(addresses, text)
 		} else if item[2] != "" && (id == "" || strings.EqualFold(id, item[2])) {
 			id = strings.ToLower(item[2])

@@ -48,8 +48,12 @@ function readConfig(given) {
   const { env } = process;
   const list = String(endpoints || "") || String(endpoint || "") || env.HOLDFAST_ENDPOINTS || "";
   const words = String(list).replace(PASTED_CELL, "cell:$1").split(/[,\s]+/).filter(Boolean);
-  const items = words.filter((word) =>
-    /^cell:(?!0*\d{1,5}(\/|$))/.test(word) || /^cell=/i.test(word)); // cell:PORT is a host
+  const brokenPin = words.find((word) => /^cell(=|$)/i.test(word)); // its ID is invalid
+  if (brokenPin) {
+    throw invalid(`${quoted(brokenPin)}: write cell:ID with the 16 hex digits that ` +
+      "lockctl status prints, or cell:7420 for a host named cell");
+  }
+  const items = words.filter((word) => /^cell:(?!0*\d{1,5}(\/|$))/.test(word)); // not cell:PORT
   const [named = ""] = /(?<=^cell:)[0-9a-f]{16}$/.exec(String(items[0]).toLowerCase()) || [];
   const wrong = items.find((item) => !named || item.toLowerCase() !== `cell:${named}`);
   if (wrong) {

@@ -34,6 +34,11 @@ def test_require_and_import_give_the_same_classes(run):
         }""")
 
 
+def test_connect_rejects_the_word_cell_in_an_array(run):
+    run("""assert.throws(() => connect([CELL, "Cell", "3ec47da2b179e6e1"]),
+          { code: "invalidArgument", message: /cell:ID/ });""")
+
+
 def test_connect_understands_other_spellings_and_warns_of_unknown_keys(run, tmp_path):
     said = run("""const url = new URL("http://" + CELL.split(",")[0]);
         for (const given of [CELL, CELL.split(","), url, { endpoint: CELL }, { EndPoints: CELL }]) {

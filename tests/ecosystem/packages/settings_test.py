@@ -85,6 +85,12 @@ PASTED = [
         "cell {id}", "cell={id}", "{plain} cell {id} cell {foreign}",
         "{plain},cell={id},cell:{foreign}", "{plain},cell=", "{plain},cell={id:.15}",
         "{plain},cell={id}0", "{plain},cell=7420", "{plain},cell 0000000000000000"]),
+    # An ID that was cut short or separated from its word must not leave the cell unpinned.
+    *(Row(REFUSED, text) for text in [
+        "{plain},cell {id:.8}", "Cell {id:.8} {plain}", "{plain} CELL", "cell", "{plain},cell,{id}",
+        "{plain},cell {id}0", "{plain},cell = {id:.8}", "{plain},cell {id},cell",
+        "unix:{socket} cell {id:.8}", "unix:{socket} Cell {id:.8},{plain}", "unix:{socket},cell",
+        "unix:{socket} CELL={id:.8}"]),
 ]
 
 # {ca} is an intermediate one below {root}.
@@ -214,6 +220,25 @@ def test_a_pasted_id_in_the_variable_pins_the_cell(probe, places):
         endpoints = ("{plain}," + item).format(**places)
         (line,), _ = probe([Row(expected, "")], HOLDFAST_ENDPOINTS=endpoints)
         assert line.split()[0] == expected, (item, line)
+
+
+def test_the_bare_word_cell_is_rejected_with_advice(probe, places):
+    endpoints = "{plain},cell {id:.8}".format(**places)
+    lines, _ = probe([Row(REFUSED, endpoints), Row(REFUSED, "")], HOLDFAST_ENDPOINTS=endpoints)
+    for line in lines:
+        assert line.split()[0] == REFUSED and "cell:ID" in line and "cell:7420" in line, line
+
+
+@pytest.mark.needs("mounts")
+def test_a_host_named_cell_needs_a_port_or_a_scheme(probe, places, tmp_path):
+    port = places["plain"].split(":")[1]
+    (tmp_path / "hosts").write_text(f"{places['host']} cell cell1\n")
+    under = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"',
+             tmp_path / "hosts"]
+    texts = [f"cell:{port}", f"http://cell:{port}", *(["cell1"] if places["at_7420"] else []),
+             *(["http://cell"] if places["at_80"] else [])]
+    lines, _ = probe([Row(OK, text) for text in texts], under=under)
+    assert [line.split()[0] for line in lines] == [OK] * len(texts), lines
 
 
 @pytest.mark.needs("mounts")

@@ -145,6 +145,7 @@ def test_a_file_says_where_the_cell_is_and_who_one_is(cell, tmp_path, monkeypatc
     ('endpoint = "a:1"', "client.toml:1: unknown key 'endpoint': did you mean 'endpoints'?"),
     ("\nendpoints = []", "client.toml:2: endpoints: write"), ("endpoints = [", "not valid TOML"),
     ('endpoints = ["a", 1]', "endpoints: write"), ('endpoints = "https://a"', "the cell's CA"),
+    ('endpoints = ["a", "Cell"]', "cell:ID"), ('endpoints = "a cell 3ec47da2"', "cell:ID"),
     ('endpoints = ["no:port"]', "endpoints:"), ("cacert = 1", 'write cacert = "FILE"')])
 def test_a_bad_file_is_an_error_and_no_reason_to_use_the_local_cell(cell, tmp_path, text, words):
     env = write_client_file(tmp_path, text)

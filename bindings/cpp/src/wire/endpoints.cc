@@ -11,18 +11,11 @@ namespace {
 
 constexpr std::string_view kSpace = " \t\r\n";
 constexpr std::string_view kCellIdAdvice =
-    "a cell ID must be the 16 hex digits that lockctl status prints";
+    "write cell:ID with the 16 hex digits that lockctl status prints, or cell:7420 for a host "
+    "named cell";
 
 bool is_digits(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789") == text.npos;
-}
-
-bool has_scheme_or_port(std::string_view word) {
-  if (word.starts_with("unix:") || word.starts_with("cell:")) return true;
-  if (word.starts_with("cell=")) return true;
-  if (word.find("://") != word.npos) return true;
-  const size_t colon = word.rfind(':');
-  return colon != word.npos && word.find('/') == word.npos && is_digits(word.substr(colon + 1));
 }
 
 bool remove_scheme(std::string_view& text, std::string_view scheme) {
@@ -31,6 +24,18 @@ bool remove_scheme(std::string_view& text, std::string_view scheme) {
   }
   text.remove_prefix(scheme.size());
   return true;
+}
+
+// Whether the word is what remains of "cell ID" or "cell=ID" if the ID is invalid.
+bool is_broken_pin(std::string_view word) {
+  return remove_scheme(word, "cell") && (word.empty() || word.starts_with('='));
+}
+
+bool has_scheme_or_port(std::string_view word) {
+  if (word.starts_with("unix:") || word.starts_with("cell:")) return true;
+  if (word.find("://") != word.npos) return true;
+  const size_t colon = word.rfind(':');
+  return colon != word.npos && word.find('/') == word.npos && is_digits(word.substr(colon + 1));
 }
 
 // Returns the ID if the text begins with "cell ID" or "cell=ID", as pasted from the web console.
@@ -60,7 +65,8 @@ std::vector<std::string> split_endpoints(std::string_view list) {
       }
       const size_t end = item.find_first_of(kSpace, begin);
       const std::string word = item.substr(begin, end - begin);
-      if (done != 0 && endpoints.back().starts_with("unix:") && !has_scheme_or_port(word)) {
+      if (done != 0 && endpoints.back().starts_with("unix:") && !has_scheme_or_port(word) &&
+          !is_broken_pin(word)) {
         endpoints.back() += item.substr(done, end - done);
       } else {
         endpoints.push_back(word);
@@ -90,11 +96,8 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
     given.cell = base::CellId{std::stoull(id, nullptr, 16)};
     return given;
   }
-  // A valid "cell=ID" never gets here, because split_endpoints() rewrites it.
-  // Nor does a valid "cell ID". What is left of an invalid one must not pass for a host name.
-  if (std::string_view rest = text; remove_scheme(rest, "cell")) {
-    if (rest.empty() || rest.starts_with('=')) return refuse(kCellIdAdvice);
-  }
+  // A valid "cell ID" or "cell=ID" never gets here, because split_endpoints() rewrites it.
+  if (is_broken_pin(text)) return refuse(kCellIdAdvice);
   if (text.find('@') != text.npos) {
     why = "an endpoint must not contain a user or password: clients authenticate with certificates";
     return std::nullopt;

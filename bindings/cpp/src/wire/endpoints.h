@@ -23,7 +23,7 @@ struct GivenEndpoint {
 bool looks_like_cell_id(std::string_view text);
 
 // Splits at commas and white space. A socket path may contain spaces, so it ends only at a comma,
-// or before a word with a scheme or a port. "cell ID" and "cell=ID" are returned as cell:ID.
+// or before "cell" or a word with a scheme or a port. "cell ID" and "cell=ID" become cell:ID.
 std::vector<std::string> split_endpoints(std::string_view list);
 
 // Parses [http://|https://]HOST[:PORT][/], unix:PATH or cell:ID. Sets `why` if it returns nullopt.

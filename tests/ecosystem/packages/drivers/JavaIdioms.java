@@ -86,6 +86,14 @@ final class JavaIdioms {
     lock = client.reentrantLock(name, OPTIONS);
   }
 
+  // -- endpoints ----------------------------------------------------------------------------------
+
+  public void theWordCellIsNotAnEndpoint() {
+    var endpoints = List.of(System.getenv("DEAD_ENDPOINT"), "Cell", "3ec47da2b179e6e1");
+    var error = thrown(IllegalArgumentException.class, () -> Client.connect(endpoints));
+    expect(true, error.getMessage().contains("cell:ID"));
+  }
+
   // -- withLockAsync ------------------------------------------------------------------------------
 
   public void workRunsUnderTheLockWhichIsFreeWhenTheFutureCompletes() throws Exception {

@@ -108,6 +108,13 @@ func TestAValueKeepsItsBytesAndATermOutlivesTheContextOfItsCampaign(t *testing.T
 	}
 }
 
+func TestTheWordCellIsNotAnEndpoint(t *testing.T) {
+	_, err := holdfast.Connect(holdfast.Config{Endpoints: []string{node, "Cell", otherCell}})
+	if err == nil || !strings.Contains(err.Error(), "cell:ID") {
+		t.Fatal(err)
+	}
+}
+
 func TestADeadlineNamesEachEndpointAndKeepsItsCause(t *testing.T) {
 	ctx := begin(t)
 	hang := func(_ http.ResponseWriter, r *http.Request) {

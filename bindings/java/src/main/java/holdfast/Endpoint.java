@@ -77,8 +77,13 @@ final class Endpoint {
 
   /** Removes cell:ID from the list, and returns the ID or "". cell:PORT is a host, and stays. */
   static String takeCell(List<String> texts) {
-    var items = texts.stream()
-        .filter(text -> text.matches("(cell:(?!0*\\d{1,5}(/|$))|(?i:cell=)).*")).toList();
+    for (String text : texts) {
+      if (text.matches("(?i)cell(=.*)?")) { // split() found no valid ID after it
+        throw new IllegalArgumentException(Messages.printable(text) + ": write cell:ID with the 16"
+            + " hex digits that lockctl status prints, or cell:7420 for a host named cell");
+      }
+    }
+    var items = texts.stream().filter(text -> text.matches("cell:(?!0*\\d{1,5}(/|$)).*")).toList();
     for (String item : items) {
       if (!item.matches("cell:\\p{XDigit}{16}") || !item.equalsIgnoreCase(items.get(0))) {
         throw new IllegalArgumentException(
