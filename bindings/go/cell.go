@@ -121,14 +121,14 @@ func newCell(config Config) (*cell, error) {
 		if err != nil {
 			return nil, fmt.Errorf("holdfast: %w", err)
 		}
-		if e.url.Scheme == "http" && e.socket == "" && hasTLS {
-			c.log.write(e.url.Redacted() + " is used without TLS, although TLS is configured: write https://")
-		}
 		if bareCellID.MatchString(text) {
 			c.log.write("the endpoint " + text + " looks like a cell ID, but is used as a host name: " +
 				"to pin the cell, write cell:" + text)
 		}
 		c.endpoints = append(c.endpoints, e)
+	}
+	if err := rejectPlaintext(c.endpoints, hasTLS); err != nil {
+		return nil, err
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil

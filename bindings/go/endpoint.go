@@ -113,6 +113,24 @@ func isEndpointURL(u *url.URL) bool {
 		(u.Port() == "" || err == nil && port != 0)
 }
 
+// rejectPlaintext fails if the user has asked for TLS, but a TCP endpoint wouldn't use it.
+func rejectPlaintext(endpoints []*endpoint, hasTLS bool) error {
+	conflict := "TLS is configured"
+	if !hasTLS {
+		conflict = "another endpoint uses TLS"
+		for _, e := range endpoints {
+			hasTLS = hasTLS || e.usesTLS()
+		}
+	}
+	for _, e := range endpoints {
+		if hasTLS && e.socket == "" && !e.usesTLS() {
+			return fmt.Errorf("holdfast: the endpoint %s is plaintext (http://), but %s: write https://",
+				net.JoinHostPort(e.url.Hostname(), e.port), conflict)
+		}
+	}
+	return nil
+}
+
 func (e *endpoint) usesTLS() bool { return e.url.Scheme == "https" }
 
 // targets appends the last known addresses. It never waits for DNS, which would delay renewals.

@@ -54,8 +54,9 @@ async function advance(toMs) {
 const attempts = []; // by ID
 
 class FakeRequest extends EventEmitter {
-  constructor({ host, method, path, agent }) {
+  constructor({ host: address, socketPath, method, path, agent }) {
     super();
+    const host = socketPath || address;
     this.path = path;
     this._id = attempts.push(this) - 1;
     this._details = { id: this._id, host, method, path: path.split("?")[0] };

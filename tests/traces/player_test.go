@@ -133,6 +133,8 @@ func (p *player) resolve(hosts map[string][]string) {
 		if addresses, isName := hosts[e.url.Hostname()]; isName {
 			e.addresses, e.resolving = addresses, true
 			close(e.resolved)
+		} else if e.socket != "" {
+			e.addresses = []string{e.socket} // replay.py tells the node by its path
 		}
 	}
 }

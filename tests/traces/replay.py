@@ -118,11 +118,13 @@ class Replay:
             getattr(self, f"on_{verb}")(*(word for word in words if "=" not in word), **options)
         return self._take_actions()
 
-    def on_endpoints(self, *words, tls=None):
+    def on_endpoints(self, *words, tls=None, socket=None):
         nodes = [word for word in words if word not in ("pinned", "unconfirmed")]
         pin = [f"cell:{OWN_CELL}"] if "pinned" in words else []
-        endpoints = [("https://" if tls in (node, "all") else "") + address_of(node)
-                     for node in nodes]
+        scheme = {None: "", "all": "https://"}[tls]
+        # A socket's path is its node's IP address, which the players report as the host.
+        endpoints = ["unix:" + address_of(node).partition(":")[0] if node == socket
+                     else scheme + address_of(node) for node in nodes]
         self._tell("connect", endpoints=endpoints + pin, hosts=HOSTS)
         if "unconfirmed" not in words:
             # A survey without responses confirms the cell, and leaves no connection behind.

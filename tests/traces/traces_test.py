@@ -15,6 +15,8 @@ def cases():
             yield pytest.param(language, None, id=language, marks=pytest.mark.skip(reason=reason))
             continue
         for path in sorted(HERE.glob("*/*.txt")):
+            if language == "java" and " socket=" in path.read_text(encoding="utf-8"):
+                continue  # Java doesn't use unix sockets
             yield pytest.param(language, path, id=f"{language}-{path.stem}")
 
 

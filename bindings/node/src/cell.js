@@ -6,7 +6,7 @@ const { OtherCell } = require("./answer.js");
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
-const { Endpoint } = require("./endpoint.js");
+const { parseEndpoints } = require("./endpoint.js");
 const { closed, hasCode, unavailable } = require("./errors.js");
 const { SHORT_WAIT_MS, attemptTimeoutMs, jitter } = require("./pace.js");
 const { Race, waitMsOf } = require("./race.js");
@@ -33,11 +33,7 @@ class Cell {
   /** @param {ReturnType<typeof import("./options.js").readConfig>} config */
   constructor({ endpoints: texts, named, pems, log }) {
     const credentials = new Credentials(pems);
-    const hasTls = !!credentials.current();
-    const endpoints = texts.map((text) => new Endpoint(text, hasTls));
-    if (hasTls && endpoints.some((endpoint) => endpoint.isPlainTcp)) {
-      log.warn("an http:// endpoint is used without TLS, although TLS is configured: use https://");
-    }
+    const endpoints = parseEndpoints(texts, credentials);
     this.log = log;
     this.credentials = credentials;
     /** @type {Router} */

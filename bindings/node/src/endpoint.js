@@ -71,7 +71,7 @@ class Endpoint {
     /** Identifies the endpoint in messages. Unlike the URL, it never contains a password. */
     this.name = this._socketPath
       ? text : `${this._url.hostname}:${this._url.port || (this.hasTls ? 443 : 80)}`;
-    this.isPlainTcp = !this.hasTls && !this._socketPath;
+    this.isSocket = !!this._socketPath;
     /** @type {Target[]} */
     this._targets = [new Target(this, this._host)];
     this._resolveAt = this._socketPath || isIP(this._host) ? Infinity : -Infinity;
@@ -129,4 +129,20 @@ class Endpoint {
   }
 }
 
-module.exports = { Endpoint, Target };
+/**
+ * @param {string[]} texts
+ * @param {import("./credentials.js").Credentials} credentials
+ */
+function parseEndpoints(texts, credentials) {
+  const hasTls = !!credentials.current();
+  const all = texts.map((text) => new Endpoint(text, hasTls));
+  const tcp = all.filter((each) => !each.isSocket);
+  const plain = tcp.find((each) => !each.hasTls);
+  if (plain && (hasTls || tcp.some((each) => each.hasTls))) {
+    throw invalid(`the endpoint ${plain.name} is plaintext (http://), but ` +
+      `${hasTls ? "TLS is configured" : "another endpoint uses TLS"}: write https://`);
+  }
+  return all;
+}
+
+module.exports = { Endpoint, Target, parseEndpoints };

@@ -19,13 +19,12 @@ const LONGEST_PAUSE_MS = 30000;
  */
 
 /**
- * True if the endpoints are all unix sockets, all plaintext or all TLS. The client's identity
- * depends on the kind, and a session accepts only the identity that opened it.
+ * True if the endpoints are all unix sockets or all TCP. The client's identity depends on the kind,
+ * and a session accepts only the identity that opened it.
  * @param {import("./endpoint.js").Endpoint[]} endpoints
  */
 function areOfOneKind([first, ...others]) {
-  return others.every(
-    (each) => each.hasTls === first.hasTls && each.isPlainTcp === first.isPlainTcp);
+  return others.every((each) => each.isSocket === first.isSocket);
 }
 
 class LeaderHint {

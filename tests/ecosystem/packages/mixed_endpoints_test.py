@@ -3,8 +3,8 @@
 import pytest
 
 from cell import wait_for
-from gateway import Gateway
 from http_api import Api
+from locks_test import holders
 from secured import Ca, SecuredCell, variables
 
 TTL_MS = 600_000
@@ -29,19 +29,24 @@ def fixture_files(ca):
     return variables(ca.client("app"))
 
 
-@pytest.mark.parametrize("kind", ["socket", "plaintext"])
-def test_free_and_contended_locks_work_with_a_follower_before_the_tls_endpoints(
-        start, cell, files, name, stack, kind):
-    follower = cell.follower()
-    api, first = Api(cell.nodes[follower].address, cell.admin), cell.socket(follower)
-    if kind == "plaintext":  # a sidecar with its own certificate
-        sidecar = stack.enter_context(Gateway(api.address, True, tls=(None, api.context)))
-        sidecar.leaders = {node.address: node.address for node in cell.nodes.values()}
-        first = f"http://{sidecar.address}"
+@pytest.fixture(name="api")
+def fixture_api(cell):
+    return Api(cell.nodes[cell.wait_leader()].address, cell.admin)
+
+
+def identity_of_holder(api, name):
+    (holder,) = holders(api, name)
+    return holder["owner"].get("name", "")
+
+
+@pytest.mark.parametrize("language", ["go", "node"])
+def test_a_client_with_only_a_ca_stays_at_a_followers_socket(start, cell, api, ca, name):
     # With repeats, an attempt that is overdue on a busy machine doesn't cause a failover to TLS.
-    client = start(",".join([first] * 4 + [cell.endpoints]), files)
+    client = start(",".join([cell.socket(cell.follower())] * 4 + [cell.endpoints]),
+                   {"HOLDFAST_CACERT": ca.file})
     for _ in range(10):
         holder = client.hold(name, ttl=TTL_MS)
+        assert identity_of_holder(api, name).startswith("unix:")
         waiter = client.lock(name, ttl=TTL_MS)
         wait_for(lambda waiter=waiter: waiter.is_over or api.get("lock", name=name).ok()["waiters"],
                  "it is queued")

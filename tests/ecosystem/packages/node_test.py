@@ -39,6 +39,15 @@ def test_connect_rejects_the_word_cell_in_an_array(run):
           { code: "invalidArgument", message: /cell:ID/ });""")
 
 
+def test_connect_rejects_an_http_url_with_a_ca_in_any_form(run, tmp_path):
+    run("""const endpoints = new URL("http://" + CELL.split(",")[0]);
+        const pem = require("node:fs").readFileSync(CA);
+        for (const tls of [{ ca: pem }, { ca: String(pem) }, { caCert: CA }]) {
+          assert.throws(() => connect({ endpoints, ...tls }),
+            { code: "invalidArgument", message: /write https:/ });
+        }""", CA=str(Ca(tmp_path).file))
+
+
 def test_connect_understands_other_spellings_and_warns_of_unknown_keys(run, tmp_path):
     said = run("""const url = new URL("http://" + CELL.split(",")[0]);
         for (const given of [CELL, CELL.split(","), url, { endpoint: CELL }, { EndPoints: CELL }]) {

@@ -50,7 +50,14 @@ ENDPOINTS = [
     Row(apart(REFUSED, FAILED), "https://{plain}"),
     with_files(FAILED, endpoints="https://{plain}"),
     with_files(FAILED, endpoints="{plain}"),
-    with_files(apart(REFUSED, OK), endpoints="http://{plain}"),
+    *(with_files(REFUSED, endpoints=text) for text in [
+        "http://{plain}", "HTTP://{plain}", "{tls},http://{plain}", "http://{plain} https://{tls}",
+        "unix:{socket},http://{plain}"]),
+    with_files(REFUSED, cert="", key="", endpoints="http://{plain}"),
+    with_files(REFUSED, cacert="", endpoints="http://{plain}"),
+    *(Row(REFUSED, text) for text in [
+        "http://{plain},https://{tls}", "HTTPS://{tls} HTTP://{plain}", "{plain},https://{tls}"]),
+    Row(apart(REFUSED, OK) | {"java": FAILED}, "unix:{socket},https://{dead}"),
 ]
 
 # {id} is that of the cell at {plain}. {kin} has the same first half, and {foreign} the same second.
@@ -253,9 +260,18 @@ def test_a_bare_id_is_a_host_name_and_gets_one_warning(probe, places, tmp_path):
         assert (line + stderr).count(f"write cell:{bare}") == warnings, (line, stderr)
 
 
-def test_http_beside_a_ca_is_never_passed_over_in_silence(probe, places, file_of):
-    (line,), stderr = probe([Row(OK, "http://" + places["plain"], file_of("{ca}"))])
-    assert "http://" in line + stderr
+def test_http_with_a_ca_from_the_environment_is_rejected_with_advice(probe, places, file_of):
+    endpoints = "http://" + places["plain"]
+    lines, _ = probe([Row(REFUSED, endpoints), Row(REFUSED, "")], HOLDFAST_ENDPOINTS=endpoints,
+                     HOLDFAST_CACERT=file_of("{ca}"))
+    for line in lines:
+        assert line.split()[0] == REFUSED, line
+        assert places["plain"] in line and "write https://" in line, line
+
+
+def test_the_rejection_of_http_shows_no_password(probe, places, file_of):
+    (line,), stderr = probe([Row(REFUSED, "http://me:hunter2@" + places["plain"], file_of("{ca}"))])
+    assert line.split()[0] == REFUSED and "hunter2" not in line + stderr, (line, stderr)
 
 
 def test_no_error_shows_a_key_that_was_given_in_place_of_its_file(probe, places, pems, file_of):

@@ -146,6 +146,7 @@ def test_a_file_says_where_the_cell_is_and_who_one_is(cell, tmp_path, monkeypatc
     ("\nendpoints = []", "client.toml:2: endpoints: write"), ("endpoints = [", "not valid TOML"),
     ('endpoints = ["a", 1]', "endpoints: write"), ('endpoints = "https://a"', "the cell's CA"),
     ('endpoints = ["a", "Cell"]', "cell:ID"), ('endpoints = "a cell 3ec47da2"', "cell:ID"),
+    ('endpoints = "http://a"\ncacert = "ca.crt"', "write https://"),
     ('endpoints = ["no:port"]', "endpoints:"), ("cacert = 1", 'write cacert = "FILE"')])
 def test_a_bad_file_is_an_error_and_no_reason_to_use_the_local_cell(cell, tmp_path, text, words):
     env = write_client_file(tmp_path, text)

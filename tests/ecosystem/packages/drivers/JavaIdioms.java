@@ -49,6 +49,7 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.logging.Logger;
+import javax.net.ssl.SSLContext;
 
 /** The cases of java_idioms_test.py. Each public method is one, and is a verb of driver.py. */
 final class JavaIdioms {
@@ -87,6 +88,13 @@ final class JavaIdioms {
   }
 
   // -- endpoints ----------------------------------------------------------------------------------
+
+  public void sslContextRejectsPlaintextEndpoints() throws Exception {
+    var config = Config.fromEnvironment().withSslContext(SSLContext.getDefault())
+        .withEndpoints(List.of("http://" + System.getenv("DEAD_ENDPOINT")));
+    var error = thrown(IllegalArgumentException.class, () -> Client.connect(config));
+    expect(true, error.getMessage().contains("write https://"));
+  }
 
   public void theWordCellIsNotAnEndpoint() {
     var endpoints = List.of(System.getenv("DEAD_ENDPOINT"), "Cell", "3ec47da2b179e6e1");

@@ -4,6 +4,7 @@ package holdfast_test
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -105,6 +106,14 @@ func TestAValueKeepsItsBytesAndATermOutlivesTheContextOfItsCampaign(t *testing.T
 		if got := must(c.Leader(ctx, t.Name())); got != nil {
 			t.Fatalf("%+v leads after resigning", got)
 		}
+	}
+}
+
+func TestATLSConfigRejectsAPlaintextEndpoint(t *testing.T) {
+	config := holdfast.Config{Endpoints: []string{"http://" + node}, TLS: &tls.Config{}}
+	_, err := holdfast.Connect(config)
+	if err == nil || !strings.Contains(err.Error(), "write https://") {
+		t.Fatal(err)
 	}
 }
 

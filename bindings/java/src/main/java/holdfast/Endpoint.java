@@ -104,10 +104,14 @@ final class Endpoint {
           ? "no endpoints: pass HOST:PORT, or set HOLDFAST_ENDPOINTS"
           : "the Java client can't use a unix socket: add HOST:PORT or a URL to the endpoints");
     }
-    all.stream().filter(each -> hasTls && !each.usesTls())
-        .map(each -> each.origin(each.uri.getHost()))
-        .forEach(url ->
-            log.warn(url + " is used without TLS, although TLS is configured: use https://"));
+    boolean needsTls = hasTls || all.stream().anyMatch(Endpoint::usesTls);
+    for (Endpoint each : all) {
+      if (needsTls && !each.usesTls()) {
+        throw new IllegalArgumentException("the endpoint " + each.name()
+            + " is plaintext (http://), but "
+            + (hasTls ? "TLS is configured" : "another endpoint uses TLS") + ": write https://");
+      }
+    }
     texts.stream().filter(text -> text.matches("\\p{XDigit}{16}"))
         .forEach(id -> log.warn("the endpoint " + id + " looks like a cell ID, but is used as a"
             + " host name: to pin the cell, write cell:" + id));

@@ -18,7 +18,6 @@ final class LeaderHint {
 
   private final Router router;
   private final Supplier<String> cellId; // returns null until the client's cell is confirmed
-  private final boolean isEnabled;
   private Target leader; // null if there is no hint
   private long checkTookMs;
   private Target checking; // the target that is being checked, or null
@@ -31,8 +30,6 @@ final class LeaderHint {
   LeaderHint(Router router, Supplier<String> cellId) {
     this.router = router;
     this.cellId = cellId;
-    // TLS changes the client's identity, and a session accepts only the identity that opened it.
-    isEnabled = router.endpoints.stream().map(Endpoint::usesTls).distinct().count() == 1;
   }
 
   /** Returns the leader's target, or null without a hint or if DNS no longer lists it. */
@@ -48,7 +45,7 @@ final class LeaderHint {
   void onResponse(Target from, Transport.Response response) {
     String id = cellId.get();
     boolean isOwnCell = id != null && (response.cell().isEmpty() || response.cell().equals(id));
-    if (!isEnabled || response.leader().isEmpty() || !isOwnCell) {
+    if (response.leader().isEmpty() || !isOwnCell) {
       return;
     }
     String address = response.leader();

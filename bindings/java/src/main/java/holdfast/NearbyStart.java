@@ -26,8 +26,7 @@ final class NearbyStart {
    * those responses had to wait for a handshake.
    */
   static CompletableFuture<Void> run(Cell cell, List<Target> targets) {
-    // Another transport could change the client's identity.
-    if (targets.size() < 2 || !cell.router.endpoints.stream().allMatch(Endpoint::usesTls)) {
+    if (targets.size() < 2 || !targets.get(0).endpoint().usesTls()) {
       return CompletableFuture.completedFuture(null);
     }
     return findNear(cell, shuffled(targets)).thenAccept(near -> {

@@ -261,8 +261,7 @@ final class Renewer {
    */
   private Target findIdle(Target usual) {
     return Stream.concat(Stream.of(usual), router.targets().stream())
-        .filter(each -> each.endpoint().usesTls() && router.connections.mayHaveIdleConnection(each))
-        .findFirst().orElse(null);
+        .filter(router.connections::mayHaveIdleConnection).findFirst().orElse(null);
   }
 
   private void start(Connections pool, Target target, Lease first, boolean isBatch) {
