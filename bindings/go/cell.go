@@ -130,6 +130,9 @@ func newCell(config Config) (*cell, error) {
 	if err := rejectPlaintext(c.endpoints, hasTLS); err != nil {
 		return nil, err
 	}
+	if credentials.hasCertificate() {
+		c.endpoints = preferTCP(c.endpoints)
+	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
 }

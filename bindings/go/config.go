@@ -25,6 +25,7 @@ var (
 type Config struct {
 	// Endpoints lists nodes or a load balancer, as HOST:PORT, URLs or unix:PATH. All addresses of a
 	// host name are used. An entry cell:ID pins the cell. The default is HOLDFAST_ENDPOINTS.
+	// A client with a certificate ignores sockets, unless it has no other endpoint.
 	Endpoints []string
 
 	// CACert, Cert and Key are paths of PEM files, which are reloaded when they change. The defaults
@@ -94,6 +95,11 @@ func (c *credentials) current() *tls.Config {
 		_ = c.read()
 	}
 	return c.config
+}
+
+func (c *credentials) hasCertificate() bool {
+	config := c.current()
+	return config != nil && (len(config.Certificates) > 0 || config.GetClientCertificate != nil)
 }
 
 func (c *credentials) read() (err error) {

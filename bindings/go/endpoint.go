@@ -131,6 +131,22 @@ func rejectPlaintext(endpoints []*endpoint, hasTLS bool) error {
 	return nil
 }
 
+// preferTCP drops the sockets, unless there is no other endpoint. A client's identity is its unix
+// user on a socket, but its certificate's name on TCP. A lease belongs to one identity, so a
+// failover must not switch between them (A3).
+func preferTCP(endpoints []*endpoint) []*endpoint {
+	var tcp []*endpoint
+	for _, e := range endpoints {
+		if e.socket == "" {
+			tcp = append(tcp, e)
+		}
+	}
+	if len(tcp) == 0 {
+		return endpoints
+	}
+	return tcp
+}
+
 func (e *endpoint) usesTLS() bool { return e.url.Scheme == "https" }
 
 // targets appends the last known addresses. It never waits for DNS, which would delay renewals.

@@ -4,7 +4,8 @@
 
 /**
  * Nodes or a load balancer, as HOST:PORT, URLs or unix:PATH. All addresses of a host name are used.
- * An entry cell:ID pins the cell.
+ * An entry cell:ID pins the cell. A client with a certificate ignores sockets, unless it has no
+ * other endpoint.
  */
 export type Endpoints = string | readonly string[];
 

@@ -85,6 +85,7 @@ class Credentials {
     if (!sources[1] !== !sources[2]) {
       throw invalid("the client certificate and its key must be set together");
     }
+    this.hasCertificate = !!sources[1];
     this._sources = sources;
     this._contents = "";
     this._cert = "";

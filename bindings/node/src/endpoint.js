@@ -142,7 +142,9 @@ function parseEndpoints(texts, credentials) {
     throw invalid(`the endpoint ${plain.name} is plaintext (http://), but ` +
       `${hasTls ? "TLS is configured" : "another endpoint uses TLS"}: write https://`);
   }
-  return all;
+  // A3: a client's identity is its unix user on a socket, but its certificate's name on TCP. A
+  // lease belongs to one identity, so a failover must not switch between them.
+  return credentials.hasCertificate && tcp.length > 0 ? tcp : all;
 }
 
 module.exports = { Endpoint, Target, parseEndpoints };

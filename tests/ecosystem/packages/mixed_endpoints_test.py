@@ -39,6 +39,20 @@ def identity_of_holder(api, name):
     return holder["owner"].get("name", "")
 
 
+def test_a_client_with_a_certificate_ignores_a_socket_among_tcp_endpoints(
+        start, cell, api, files, name):
+    start(f"{cell.socket(1)},{cell.endpoints}", files).hold(name, ttl=TTL_MS)
+    assert identity_of_holder(api, name) == "app"
+
+
+@pytest.mark.parametrize("language", ["go", "node"])
+def test_a_client_with_a_certificate_uses_sockets_if_it_has_no_other_address(
+        start, cell, api, files, name):
+    item = "cell:" + api.get("status").ok()["cell"]
+    start(f"{cell.socket(1)},{cell.socket(2)},{item}", files).hold(name, ttl=TTL_MS)
+    assert identity_of_holder(api, name).startswith("unix:")
+
+
 @pytest.mark.parametrize("language", ["go", "node"])
 def test_a_client_with_only_a_ca_stays_at_a_followers_socket(start, cell, api, ca, name):
     # With repeats, an attempt that is overdue on a busy machine doesn't cause a failover to TLS.
@@ -53,3 +67,14 @@ def test_a_client_with_only_a_ca_stays_at_a_followers_socket(start, cell, api, c
         holder.release().ok()
         waiter.ok()
         waiter.release().ok()
+
+
+def test_a_holder_with_a_certificate_keeps_its_lock_when_the_node_of_its_socket_dies(
+        start, cell, api, files, name, stack):
+    local = cell.follower()
+    grant = start(f"{cell.socket(local)},{cell.endpoints}", files).hold(name, ttl=TTL_MS)
+    cell.kill(local)
+    stack.callback(cell.wait_caught_up)
+    stack.callback(cell.start, local)
+    grant.release().ok()
+    assert not holders(api, name)

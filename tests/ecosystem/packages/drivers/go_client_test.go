@@ -124,6 +124,25 @@ func TestTheWordCellIsNotAnEndpoint(t *testing.T) {
 	}
 }
 
+func TestATLSConfigIgnoresSocketsOnlyIfItHasACertificate(t *testing.T) {
+	ctx := begin(t)
+	socket, plain := "unix:"+path.Join(t.TempDir(), "s"), proxy(t, http.NotFound)
+	get := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, io.EOF }
+	for config, usesSocket := range map[*tls.Config]bool{
+		{}: true, {Certificates: []tls.Certificate{{}}}: false, {GetClientCertificate: get}: false,
+	} {
+		c := must(holdfast.Connect(holdfast.Config{
+			Endpoints: []string{socket, strings.TrimPrefix(plain, "http://")}, TLS: config}))
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		_, err := c.Describe(brief, t.Name()) // the error names each endpoint
+		cancel()
+		c.Close()
+		if err == nil || strings.Contains(err.Error(), socket) != usesSocket {
+			t.Errorf("usesSocket is %v, but the error is %v", usesSocket, err)
+		}
+	}
+}
+
 func TestADeadlineNamesEachEndpointAndKeepsItsCause(t *testing.T) {
 	ctx := begin(t)
 	hang := func(_ http.ResponseWriter, r *http.Request) {
