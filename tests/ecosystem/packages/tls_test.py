@@ -34,6 +34,16 @@ def test_plain_http_is_told_that_tls_is_required(start, cell, name):
     assert "TLS" in start(cell.endpoints).lock(name).reply(20).text
 
 
+@pytest.mark.parametrize("is_pinned", [False, True], ids=["unpinned", "pinned"])
+def test_a_client_without_a_certificate_is_told_how_to_get_one(start, cell, ca, name, is_pinned):
+    item = ",cell:" + Api(cell.endpoints, cell.admin).get("status").ok()["cell"]
+    client = start(cell.endpoints + item * is_pinned, {"HOLDFAST_CACERT": ca.file})
+    for call in client.lock(name), client.call("leader", name=name), client.observe(name):
+        reply = call.reply(20)  # it doesn't wait for its 30 s
+        assert reply.kind == "failed" and "requires a client certificate" in reply.text, reply
+        assert "lockctl cert client" in reply.text and "HOLDFAST_CERT" in reply.text, reply
+
+
 def test_renewed_files_are_taken_up(start, cell, ca, name, tmp_path):
     files = holdfast.TLS(ca.file, tmp_path / "tls.crt", tmp_path / "tls.key")
     first = ca.client("first")
