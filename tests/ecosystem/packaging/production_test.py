@@ -107,7 +107,7 @@ def test_empty_hosts_become_a_secure_cell_which_lives_through_every_procedure(tm
         assert "it works" in said
         await_health(hosts)
         for node in FOUNDERS:
-            assert hosts.run("grep -c ' starting ' /var/log/holdfastd.log", node) == "2\n"
+            assert hosts.run("grep -c ' starting .*version=' /var/log/holdfastd.log", node) == "2\n"
             hosts.run("systemctl start holdfast-backup.service\n"  # also on followers
                       "lockctl snapshot inspect /var/lib/holdfast-backup/cell-???.hf", node)
         check_strangers_are_refused(hosts)

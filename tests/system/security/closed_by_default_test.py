@@ -1,15 +1,13 @@
 """Nobody gets into a new cell, and no second cell appears, merely because a setting is missing."""
 
 import http.client
-import json
 import ssl
 
 import pytest
 
-from cell import Cell, binary, wait_for
+from cell import Cell, binary
 from network import Network
-from secured import Ca, SecuredCell, flags, holdfast, lockctl, variables
-from watched_cell import WatchedCell
+from secured import Ca, SecuredCell, holdfast, lockctl, variables
 
 REFUSED = 78
 NO_PERMISSION = 77
