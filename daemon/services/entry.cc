@@ -6,6 +6,7 @@
 
 #include "daemon/gate/audit.h"
 #include "daemon/gate/gate.h"
+#include "daemon/services/facts.h"
 #include "rpc/wire/proof_convert.h"
 
 namespace holdfast::daemon {
@@ -17,6 +18,11 @@ void check_entry(NodeAccess& access, const Caller& caller) {
   }
   if (proof.principal.local_admin) return;  // A2
   if (access.gate() != nullptr && access.gate()->needs_rules(proof) && !access.rules_enabled()) {
+    // Such a node's state is incomplete, so the cell may have a rule that admits this client.
+    if (is_joining(access) || access.node().replica().mending()) {
+      kj::throwFatalException(KJ_EXCEPTION(
+          OVERLOADED, "this node doesn't have the cell's access rules yet: try again later"));
+    }
     kj::throwFatalException(rpc::refused_entry(
         base::ErrorCode::kUnauthenticated,
         "this node requires a client certificate: create one with `lockctl cert client NAME`, and "

@@ -23,6 +23,13 @@ std::vector<LinkFacts> link_facts(const NodeAccess& access) {
 
 }  // namespace
 
+bool is_joining(NodeAccess& access) {
+  const node::Node& node = access.node();
+  const base::NodeId id = node.replica().hello().node;
+  const base::Member* self = node.replica().config().find(id);
+  return self != nullptr && !self->voter && node.table().config().find(id) == nullptr;
+}
+
 Facts gather_facts(NodeAccess& access) {
   const base::Instant now = rpc::boottime_now();
   const node::Node& node = access.node();
@@ -37,9 +44,7 @@ Facts gather_facts(NodeAccess& access) {
   facts.wall_ms = static_cast<int64_t>(wall_clock_ms());
   facts.is_founded = replica.founding() == base::FoundingState::kFounded;
   facts.waiting_for = replica.waiting_for();
-  const base::Member* self = facts.config.find(facts.self);
-  facts.is_joining =
-      self != nullptr && !self->voter && node.table().config().find(facts.self) == nullptr;
+  facts.is_joining = is_joining(access);
   facts.has_leader = replica.role() == paxos::Role::kLeader ? node.active() : !!replica.leader();
   if (node.active()) facts.leads_in = replica.ballot();
   facts.applied = node.table().meta().applied;

@@ -93,6 +93,8 @@ struct Facts {
   StartFacts starts;
 };
 
+// Whether this node has yet to apply the change that makes it a member.
+bool is_joining(NodeAccess& access);
 // Durations are derived from earlier calls, so the daemon calls this at least once a second.
 Facts gather_facts(NodeAccess& access);
 // Removes the facts that only an administrator may see.

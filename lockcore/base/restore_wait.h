@@ -7,7 +7,8 @@
 //               exists, and its `limits.leases` is the cell time at which the leader ends it.
 //
 // store/new_cell.cc writes them, and node/restore_wait.cc ends them. A node of 0.9.0 applies the
-// same commands, and as a leader it merely never ends the wait by itself.
+// same commands. As a leader it grants no lock either, but it attaches keys and never ends the
+// wait.
 #pragma once
 
 #include <fmt/format.h>

@@ -286,7 +286,8 @@ void add_disable(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(
       group, "disable", "Stop enforcing the access rules",
       "The rules are kept. Root can always run this command on a node's machine, using\n"
-      "--local to connect to the unix socket.\n"
+      "--local to connect to the unix socket. Nodes that require TLS then reject\n"
+      "clients without a certificate, which lose their locks.\n"
       "\nExample:\n"
       "  lockctl acl disable");
   verbs.on(app, [](Context& context) {

@@ -68,7 +68,7 @@ class Machine:
     def follow(self, advice, words):
         """Runs the command that the advice has for one case."""
         command = re.search(words + r".*?, run: (.*?)(?: \. |$)", advice)[1]
-        subprocess.run([*self.enter, "sh", "-ec", command], check=True)
+        subprocess.run([*self.enter, "sh", "-ec", f"PATH={self.root}:$PATH; {command}"], check=True)
 
     def lockctl(self, *args):
         done = self.cell.lockctl(*args)
@@ -128,6 +128,15 @@ def test_a_used_cell_is_left_behind_only_as_the_operator_says(machine, choice, i
         assert machine.cell.lockctl("key", "get", "k").returncode == (0 if is_kept else 1)
 
 
+def test_tokens_go_on_after_a_cell_that_was_discarded_as_advised(machine):
+    with machine.serving():
+        last = [machine.token() for _ in range(3)][-1]
+    machine.configure(machine.disk)
+    machine.follow(machine.refusal(), "To discard")
+    with machine.serving():
+        assert machine.token() > last
+
+
 def test_what_can_t_be_seen_is_not_taken_for_missing(machine):
     machine.etc.chmod(0o700)
     assert "holdfastd.toml: can't be read: Permission" in machine.refusal(user=AS_NOBODY)
@@ -175,9 +184,11 @@ def test_an_unconfigured_service_starts_nothing_and_has_not_failed(machine, list
     assert machine.node.logged("lockctl init") and not list(machine.default.iterdir())
 
 
-def test_a_service_with_data_serves_it_without_cluster(machine):
+def test_a_service_without_cluster_serves_its_data_or_reports_its_loss(machine):
     with machine.serving():
         machine.lockctl("key", "put", "k", "v")
     (machine.etc / "holdfastd.toml").write_text(f'listen = "{machine.node.address}"\n')
     with machine.serving():
         assert machine.lockctl("key", "get", "k") == "v\n"
+    (machine.default / "log.db").unlink()
+    assert "log.db" in machine.refusal()

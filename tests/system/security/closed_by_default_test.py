@@ -70,6 +70,16 @@ def test_a_rule_admits_such_a_client_until_the_rules_are_disabled(ca):
                 connected.get("public/a")
 
 
+def test_a_joining_node_tells_such_a_client_to_retry(ca):
+    with SecuredCell(ca, nodes=1) as cell:
+        for args in (["set", "admin", "", "admin"], ["set", "*", "public/", "read"], ["enable"]):
+            assert cell.lockctl("acl", *args).returncode == 0
+        cell.join(2)
+        cell.wait_logged(2, "serving HTTP")
+        status, text = get_without_certificate(ca, cell.nodes[2], "/v1/keys?prefix=public/")
+        assert status == 503 and "access rules yet" in text
+
+
 def start_alone(cell, *args):
     node = cell.nodes[1]
     node.spawn([*node.enter, binary("daemon/holdfastd"), "--data-dir", node.data_dir, "--listen",
