@@ -14,6 +14,8 @@ x-node: &node
   stop_grace_period: 30s
   environment:
     HOLDFASTD_CLUSTER: 1=lock1:7420,2=lock2:7420,3=lock3:7420
+    # Anyone who reaches the file's network can read and change everything.
+    HOLDFASTD_TLS: "off"
   # The image has the same check, but not every engine reads it from an OCI image.
   healthcheck:
     test: [CMD, wget, -q, -Y, "off", -O, "-", "http://127.0.0.1:7430/readyz"]

@@ -15,6 +15,8 @@ from tools import attempt
 
 # Runs the rest of a command in a network namespace with nothing but loopback.
 ALONE = ["unshare", "-n", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+# The environment of install.md's single node.
+SOCKET_ONLY = {"HOLDFASTD_LISTEN": "unix:/var/lib/holdfast/holdfast.sock"}
 # $1 the root, $2 a volume, $3 its place, $4 the file of hosts; then the command.
 MOUNTS = """
 mount --bind "$1" "$1"

@@ -7,7 +7,7 @@ import pytest
 import yaml  # type: ignore[import]
 
 from cell import ROOT, wait_for
-from containers import ALONE, Container, Image
+from containers import ALONE, SOCKET_ONLY, Container, Image
 from network import Network
 from tools import PYTHON, run, build_under_test
 
@@ -28,8 +28,25 @@ def documents(name):
     return list(yaml.safe_load_all((ROOT / "packaging" / name).read_text(encoding="utf-8")))
 
 
+def test_without_settings_it_starts_no_cell(image, tmp_path):
+    # The shell keeps the container alive, which could otherwise exit before it is found.
+    with Container(image, tmp_path, ALONE, command=["sleep", "600"]) as container:
+        refused = container.exec("busybox", "timeout", "60", *image.config["Cmd"])
+    assert refused.returncode == 78
+    assert all(f"`{setting}`" in refused.stdout for setting in ("cluster", "join", "tls"))
+
+
+def test_a_single_node_on_its_socket_opens_no_port_for_clients(image, tmp_path):
+    with Container(image, tmp_path, ALONE, environment=SOCKET_ONLY) as container:
+        container.check_main_job()
+        assert container.exec("lockctl", "status", "--check").returncode == 0
+        ports = container.exec("busybox", "netstat", "-ltn").stdout
+        assert ":7430 " in ports and ":7420 " not in ports
+
+
 def test_alone_it_serves_without_root_reaps_orphans_and_ends_by_its_signal(image, tmp_path):
-    with Container(image, tmp_path, ALONE) as container:
+    settings = {"HOLDFASTD_CLUSTER": "1=localhost:7420", "HOLDFASTD_TLS": "off"}
+    with Container(image, tmp_path, ALONE, environment=settings) as container:
         container.check_main_job()
         assert container.exec("id", "-un").stdout == "holdfast\n"
         if pathlib.Path("/proc/net/if_inet6").exists():
