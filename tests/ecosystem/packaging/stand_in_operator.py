@@ -23,7 +23,11 @@ NEEDS = [pytest.mark.needs("capabilities", "mounts", "namespaces", "networks"),
          pytest.mark.skipif(not (shutil.which("busybox") and shutil.which("tini")),
                             reason="needs busybox and tini")]
 PLUGIN = ROOT / "packaging/kubectl-holdfast"
-MANIFEST = (ROOT / "packaging/statefulset.yaml").read_text(encoding="utf-8")
+SHIPPED = (ROOT / "packaging/statefulset.yaml").read_text(encoding="utf-8")
+SECURED = SHIPPED.replace(" #tls ", " ")
+# As `install --no-tls` leaves it.
+MANIFEST = SHIPPED.replace("#tls - {name: HOLDFASTD_TLS, value: required}",
+                           '- {name: HOLDFASTD_TLS, value: "off"}')
 PATIENCE_S = 120
 
 
@@ -255,7 +259,7 @@ class Operator:
                                        for suffix in ("", ".locks.svc")), cwd=tls)
         for suffix in "crt", "key":
             (tls / f"node-holdfast-0.holdfast.{suffix}").rename(tls / f"tls.{suffix}")
-        self.deploy(MANIFEST.replace(" #tls ", " "))
+        self.deploy(SECURED)
         assert self.attempt_lockctl(0, "acl", "set", "admin", "", "admin")[0]
         self.lockctl("acl enable --force")
 
