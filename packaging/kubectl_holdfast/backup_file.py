@@ -18,7 +18,7 @@ UNSIGNED = (1 << 64) - 1  # SQLite's integers are signed
 
 @dataclass(frozen=True)
 class Summary:
-    cell: str  # empty if an older release wrote the backup
+    cell: str  # empty if the backup doesn't record it
     revision: int
     changed_at_s: float
     enforces_rules: bool

@@ -23,7 +23,7 @@ IDLE_CONDITION = '[ -n "$MAINTENANCE" ] && ! busybox pidof holdfastd >/dev/null'
 EXIT_IDLE = 99
 # In a container without a daemon, lockctl would wait for its whole timeout.
 UNLESS_IDLE = ("sh", "-c", f'if {IDLE_CONDITION}; then exit {EXIT_IDLE}; fi; exec "$@"', "sh")
-# Cells from older manifests have addresses without a namespace.
+# A cell's stored configuration may have addresses without a namespace.
 POD_ADDRESS = re.compile(rf"{NAME}-([0-9]+)\.{NAME}(?:\.([^.:]+)(?:\.svc(?:\.[^:]*)?)?)?:[0-9]+")
 
 

@@ -9,16 +9,10 @@ from .cluster import NAME, Cluster, claim_name
 
 EXIT_REFUSED_TO_START = 78
 # See lockcore/base/data_lost.h. The log's format is text or JSON.
-DATA_LOST = r'\breason(=|":)"data_lost: '
+DATA_LOST = re.compile(r'\breason(=|":)"data_lost: ')
 
 
-def reports_loss(line: str, node_id: int | None) -> bool:
-    """Nodes before 0.9.0 log only one of the phrases."""
-    return bool(re.search(f"{DATA_LOST}|the disk of node {node_id} was lost or wiped|"
-                          f"node {node_id} has an empty disk|this node's votes are lost", line))
-
-
-def evidence_of_loss(cluster: Cluster, cell: Cell, index: int, node_id: int | None) -> str | None:
+def evidence_of_loss(cluster: Cluster, cell: Cell, index: int) -> str | None:
     claim, pod = cluster.claims().get(index), cluster.pods().get(index)
     if claim is None or claim.lacks_volume:
         return f"the claim {claim_name(index)} " + ("has no volume" if claim else "is gone")
@@ -31,7 +25,7 @@ def evidence_of_loss(cluster: Cluster, cell: Cell, index: int, node_id: int | No
             return f"{pod.name} runs with an empty volume"
     elif pod.exit_code == EXIT_REFUSED_TO_START:
         # A daemon that has exited can't be asked, so its log is the only source.
-        if any(reports_loss(line, node_id) for line in cluster.last_log_lines(pod)):
+        if any(DATA_LOST.search(line) for line in cluster.last_log_lines(pod)):
             return f"{pod.name} has exited because its data was lost"
     return None
 
@@ -51,10 +45,10 @@ def scale_up_advice(cluster: Cluster) -> str:
 
 
 def advice_without_leader(cluster: Cluster, cell: Cell) -> str:
-    stateful_set, ids = cluster.require_stateful_set(), cluster.ids_or_defaults()
+    stateful_set = cluster.require_stateful_set()
     size = max(stateful_set.replicas, cluster.configured_size(stateful_set))
     losses = [evidence for index in range(size)
-              if (evidence := evidence_of_loss(cluster, cell, index, ids.node_of(index)))]
+              if (evidence := evidence_of_loss(cluster, cell, index))]
     if 2 * len(losses) >= size:
         return (f"A majority of the volumes is lost ({'; '.join(losses)}). Use `kubectl holdfast "
                 "recover` or `restore`.")

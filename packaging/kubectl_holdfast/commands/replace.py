@@ -64,7 +64,7 @@ def why_replace(deployment: Deployment, index: int, member: Node, discard_volume
         # Health comes first: a pod keeps its volume mounted after the claim has become Lost.
         if is_healthy(deployment.cell.leaders_view()):
             return ""
-        if evidence := evidence_of_loss(deployment.cluster, deployment.cell, index, member.id):
+        if evidence := evidence_of_loss(deployment.cluster, deployment.cell, index):
             return evidence
         pod = deployment.cluster.pods().get(index)
         raise NotYet(f"node {member.id} is unreachable, and "

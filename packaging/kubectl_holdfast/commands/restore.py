@@ -11,7 +11,8 @@ the command has come:
     starting     Every copy is verified. Daemons may be running, so no volume is written again:
                  that would make a voter forget its votes.
 
-0.8.0 waits for the TTL at the end of `copying`, so a resumed run waits in that phase too.
+A run that resumes in `copying` waits for the TTL again: if MAINTENANCE was removed for a while, the
+volumes that weren't swapped yet may have run the old cell.
 """
 
 from __future__ import annotations

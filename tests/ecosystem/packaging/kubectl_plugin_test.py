@@ -9,15 +9,12 @@ import subprocess
 import pytest
 import yaml  # type: ignore[import]
 
-from cell import ROOT
 from stand_in_cluster import Claim
 from stand_in_kubectl import Rejected
 from stand_in_operator import MANIFEST, NEEDS, PLUGIN, address_of, operator_fixture  # noqa: F401
-from tools import PYTHON, attempt
+from tools import PYTHON
 
 pytestmark = NEEDS
-
-RELEASE_0_7 = "8262ce85"
 
 
 def is_call(*words):
@@ -168,7 +165,7 @@ def test_a_cell_without_ids_and_with_short_names_has_a_pod_replaced(operator):
     assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1", "ID_OF_POD_2": "4"}}
 
 
-def test_a_pod_that_has_exited_is_replaced_for_the_stable_code_or_an_older_phrase(operator):
+def test_a_pod_that_has_exited_is_replaced_only_for_the_code_data_lost(operator):
     operator.deploy(has_ids=False)  # so that an empty pod tries to bootstrap, and exits
     cluster = operator.cluster
 
@@ -207,10 +204,6 @@ def test_a_pod_that_has_exited_is_replaced_for_the_stable_code_or_an_older_phras
     operator.set_ids(HOLDFASTD_LOG_FORMAT="json")
     log = exit_and_stay()
     assert is_evidence(without_words(log.read_text()))
-
-    for phrase in ("the disk of node 3 was lost or wiped", "node 3 has an empty disk",
-                   "this node's votes are lost"):
-        assert is_evidence(f'reason="{phrase}"\n')
     assert not is_evidence('refused a peer reason="the disk of node 1 was lost or wiped"\n')
 
 
@@ -248,36 +241,30 @@ def test_a_manifest_that_cannot_be_edited_gets_a_note(operator):
     assert operator.voters() == [1, 2, 3, 4, 5] and operator.manifest.read_text() == exported
 
 
-@pytest.fixture(name="manifest_of_0_7")
-def fixture_manifest_of_0_7():
-    shown = attempt("git", "-C", ROOT, "show", f"{RELEASE_0_7}:packaging/statefulset.yaml")
-    return shown.stdout if shown.returncode == 0 else pytest.skip("needs the git history")
-
-
-def test_a_cell_as_the_page_of_0_7_left_it(operator, manifest_of_0_7):
-    operator.deploy(manifest_of_0_7)
+def test_membership_changes_that_were_begun_by_hand_are_finished(operator):
+    operator.deploy()
     for pod, node in (3, 4), (4, 5):
         operator.lockctl(f"member add {node}={address_of(pod)}")
     operator.set_ids(ID_OF_POD_3="4", ID_OF_POD_4="5")
-    operator.apply(manifest_of_0_7, replicas=5)
+    operator.apply(MANIFEST, replicas=5)
     operator.wait_until_ready(5)
-    operator.plugin("scale 5 --yes")  # the page's last line was left out
+    operator.plugin("scale 5 --yes")  # nobody has promoted the learners
 
     # Somebody applies the old manifest.
-    operator.apply(manifest_of_0_7)
+    operator.apply(MANIFEST)
     assert "3 replicas, but the cell has 5 voters" in operator.changes_nothing("status")
     operator.plugin("scale 5 --yes")
     assert operator.voters() == [1, 2, 3, 4, 5] and not operator.deleted_claims
 
-    # The line for shrinking stops before it deletes the claims, and leaves its IDs.
+    # The members are removed, but their claims and IDs are left.
     operator.lockctl("member remove 5")
     operator.lockctl("member remove 4")
-    operator.apply(manifest_of_0_7)
+    operator.apply(MANIFEST)
     operator.wait_until_ready(3)
     operator.plugin("scale 5 --yes")
     assert operator.voters() == [1, 2, 3, 6, 7] and len(operator.deleted_claims) == 2
 
-    # The block for a lost volume deletes the volume with which the new node has just joined.
+    # The volume with which a new node has just joined is deleted.
     operator.lockctl("member remove 2")
     operator.lockctl(f"member add 9={address_of(1)}")
     operator.set_ids(ID_OF_POD_1="9")
@@ -288,10 +275,9 @@ def test_a_cell_as_the_page_of_0_7_left_it(operator, manifest_of_0_7):
     assert operator.voters() == [1, 10, 3, 6, 7]
 
 
-def test_members_in_another_namespace_are_refused_and_recover_separates_the_copy(
-        operator, manifest_of_0_7):
+def test_members_in_another_namespace_are_refused_and_recover_separates_the_copy(operator):
     """The names of both namespaces lead to these pods, so the cell keeps its leader."""
-    operator.deploy(manifest_of_0_7)
+    operator.deploy()
     operator.lockctl("key put colour blue")
     operator.cluster.namespace = "drill"
     for command in "scale 5", "scale 3", "replace holdfast-1 --discard-volume":
