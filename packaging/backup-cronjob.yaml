@@ -1,5 +1,5 @@
 # Daily backups of the cell of statefulset.yaml, for its namespace. See docs/kubernetes.md.
-# For TLS, create the Secret holdfast-backup-tls, and uncomment the lines that are marked for it.
+# The job uses TLS if the Secret holdfast-backup-tls exists.
 #
 # Don't give these objects the cell's label, by which its Services and its PodDisruptionBudget
 # select pods.
@@ -42,20 +42,22 @@ spec:
               args:
                 - sh
                 - -c
-                - exec lockctl --timeout 1m snapshot save "/backup/cell-$$(date +%a).hf"
+                - |
+                  if [ -e /tls/ca.crt ]; then
+                    export HOLDFAST_CACERT=/tls/ca.crt HOLDFAST_CERT=/tls/tls.crt
+                    export HOLDFAST_KEY=/tls/tls.key
+                  fi
+                  exec lockctl --timeout 1m snapshot save "/backup/cell-$$(date +%a).hf"
               env:
                 - {name: HOLDFAST_ENDPOINTS, value: "holdfast:7420"}
-                #tls - {name: HOLDFAST_CACERT, value: /tls/ca.crt}
-                #tls - {name: HOLDFAST_CERT, value: /tls/tls.crt}
-                #tls - {name: HOLDFAST_KEY, value: /tls/tls.key}
-                #tls - {name: HOLDFAST_KEY_MAY_BE_READABLE, value: "true"}
+                - {name: HOLDFAST_KEY_MAY_BE_READABLE, value: "true"}
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: {drop: [ALL]}
               volumeMounts:
                 - {name: backup, mountPath: /backup}
-                #tls - {name: tls, mountPath: /tls, readOnly: true}
+                - {name: tls, mountPath: /tls, readOnly: true}
           volumes:
             - {name: backup, persistentVolumeClaim: {claimName: holdfast-backup}}
-            #tls - {name: tls, secret: {secretName: holdfast-backup-tls}}
+            - {name: tls, secret: {secretName: holdfast-backup-tls, optional: true}}

@@ -2,7 +2,9 @@
 # also covers updates, scaling and recovery. Changing `replicas` alone doesn't resize the cell.
 #
 # Clients in any namespace list holdfast-N.holdfast.NAMESPACE.svc:7420 for each pod.
-# For TLS, create the Secret holdfast-tls, and uncomment the lines that are marked for it.
+#
+# Empty pods don't start until HOLDFASTD_TLS is set. `kubectl holdfast install` uncomments the lines
+# that are marked for TLS, or sets it to "off" if you pass --no-tls.
 apiVersion: v1
 kind: Service
 metadata:

@@ -137,6 +137,8 @@ class Cell:
         # `members` prints its result even if it then fails because it has found two cells.
         if result := find_object(done.stdout):
             return result
+        if done.returncode == 0:  # `acl` prints no result
+            return {}
         error = find_error(done.stderr)
         if error is None:
             raise Unreachable(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
@@ -205,6 +207,13 @@ class Cell:
         if done.returncode != 0:
             raise NotYet(f"can't list the leases in {pod_name(view.pod)}: {one_line(done.stderr)}")
         return [json.loads(line) for line in done.stdout.splitlines()]
+
+    def enable_rules(self, administrator: str) -> None:
+        """Safe to repeat."""
+        pod = self.leaders_view().pod
+        for arguments in ("set", administrator, "", "admin"), ("enable",):
+            self._kubectl.before_change()
+            self._lockctl(pod, CHANGE_TIMEOUT_S, "acl", *arguments)
 
     # -- membership changes, each of which is safe to repeat ---------------------------------------
 

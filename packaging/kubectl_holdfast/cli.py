@@ -21,7 +21,8 @@ from .plan import Plan, carry_out
 from .sources import BackupFile, Survivor
 
 COMMANDS = {
-    "install": "Apply the manifest, wait for the new cell, and create holdfast-ids.",
+    "install": "Create a cell with mTLS and access rules, from the manifest and the Secret "
+               "holdfast-tls.",
     "status": "Show the pods beside the members, and any disagreement. Exits with status 1 if "
               "the cell has no leader.",
     "update": "Apply the manifest, and replace the pods one at a time.",
@@ -34,7 +35,7 @@ COMMANDS = {
 }
 DEFAULTS = {"namespace": None, "context": None, "kubeconfig": None, "dry_run": False, "yes": False,
             "filename": Path("statefulset.yaml"), "timeout": 300.0, "longest_ttl": None,
-            "discard_volume": False}
+            "discard_volume": False, "no_tls": False}
 UNITS_S = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 DURATION_PART = r"([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)"
 
@@ -85,6 +86,10 @@ def add_options(parser: argparse.ArgumentParser, command: str | None) -> None:
         add("--longest-ttl", type=duration, metavar="DURATION",
             help="required by restore and recover: the longest TTL that any client uses. The new "
                  "cell starts that long after the last old daemon has stopped")
+    if command in (None, "install"):
+        add("--no-tls", action="store_true",
+            help="for install: turn TLS off in the manifest, so that anyone who reaches the pods "
+                 "can read and change everything")
     if command in (None, "replace"):
         add("--discard-volume", action="store_true",
             help="for replace: delete an unreachable member's volume, although it may be intact")
@@ -123,7 +128,7 @@ def run(options: argparse.Namespace) -> None:
     # A plan is made twice, but the backup is read and uploaded for its check only once.
     backup_file = functools.cache(lambda: BackupFile(deployment, options.file))
     planners: dict[str, Callable[[], Plan]] = {
-        "install": lambda: install.plan(deployment),
+        "install": lambda: install.plan(deployment, options.no_tls),
         "update": lambda: update.plan(deployment),
         "scale": lambda: scale.plan(deployment, options.size),
         "replace": lambda: replace.plan(deployment, options.pod, options.discard_volume),

@@ -14,6 +14,7 @@ NAME = "holdfast"
 IDS = "holdfast-ids"
 ID_PREFIX = "ID_OF_POD_"
 MAINTENANCE = "MAINTENANCE"
+TLS, TLS_SECRET = "HOLDFASTD_TLS", "holdfast-tls"
 DATA_DIR = "/var/lib/holdfast"
 FIRST_PODS = 3  # without an entry in holdfast-ids, they are nodes 1 to 3
 
@@ -61,7 +62,7 @@ class Container:
 
     @property
     def tls(self) -> str:
-        mode = self.variable("HOLDFASTD_TLS")
+        mode = self.variable(TLS)
         return "off" if mode is None else mode
 
     @property
@@ -72,6 +73,19 @@ class Container:
                 or self.variable("HOLDFASTD_CONFIG") is not None
                 or any(path.startswith("/etc/holdfast") for path in mounts)
                 or len(self.spec.get("envFrom", [])) > 1)
+
+    @property
+    def lacks_tls_setting(self) -> bool:
+        """The daemon then uses no TLS, and doesn't start on an empty volume."""
+        return self.variable(TLS) is None and not self.may_use_tls
+
+    @property
+    def is_plaintext(self) -> bool:
+        return self.variable(TLS) == "off" or self.lacks_tls_setting
+
+    @property
+    def image(self) -> str:
+        return str(self.spec.get("image"))
 
     @property
     def founders(self) -> int:
@@ -100,14 +114,16 @@ class StatefulSet:
     service: str
     container: Container
     deletes_claims: bool  # when it is scaled down
+    mounts_tls_secret: bool
 
     @staticmethod
     def of(found: Json) -> StatefulSet:
         spec = found["spec"]
         policy = spec.get("persistentVolumeClaimRetentionPolicy", {})
-        return StatefulSet(spec.get("replicas", 1), spec.get("serviceName", ""),
-                           Container.of(spec["template"]["spec"]),
-                           policy.get("whenScaled") == "Delete")
+        pod = spec["template"]["spec"]
+        secrets = [each.get("secret", {}).get("secretName") for each in pod.get("volumes") or []]
+        return StatefulSet(spec.get("replicas", 1), spec.get("serviceName", ""), Container.of(pod),
+                           policy.get("whenScaled") == "Delete", TLS_SECRET in secrets)
 
 
 @dataclass(frozen=True)

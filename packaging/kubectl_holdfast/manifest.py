@@ -1,4 +1,4 @@
-"""The user's manifest. kubectl parses it, and an edit changes only the digits of `replicas`."""
+"""The user's manifest. kubectl parses it, and an edit changes only `replicas` or `#tls` lines."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import re
 import stat
 from pathlib import Path
 
-from .cluster import IDS, NAME, Ids, StatefulSet
+from .cluster import IDS, NAME, TLS, Ids, StatefulSet
 from .console import Failure
 from .files import replacing, require_replaceable
 from .kubectl import Json, Kubectl, parse_objects
@@ -17,6 +17,9 @@ DOCUMENT = re.compile(rb".+?(?=^---|\Z)", re.MULTILINE | re.DOTALL)
 IS_STATEFUL_SET = re.compile(rb"""^[ \t]*"?kind"?:[ \t]*["']?StatefulSet\b""", re.MULTILINE)
 HAS_OUR_NAME = re.compile(rb"""^[ \t]*"?serviceName"?:[ \t]*["']?holdfast(?![\w-])""", re.MULTILINE)
 REPLICAS = re.compile(rb"""^[ \t]+"?replicas"?:[ \t]*([0-9]+)\b""", re.MULTILINE)
+TLS_MARK = re.compile(rb"^([ \t]*)#tls ", re.MULTILINE)
+MARKED_MODE = f"#tls - {{name: {TLS}, value: required}}".encode()
+MODE_OFF = f'- {{name: {TLS}, value: "off"}}'.encode()
 
 
 class Manifest:
@@ -71,11 +74,28 @@ class Manifest:
         return True
 
     def set_replicas(self, replicas: int) -> None:
-        self._kubectl.before_change()
-        line, old = self._find_replicas(), self.path.stat()
+        line = self._find_replicas()
         before, after = line.string[:line.start(1)], line.string[line.end(1):]
+        self._write(before + str(replicas).encode() + after)
+
+    def require_tls_lines(self) -> None:
+        """Raises Failure if `enable_tls` and `disable_tls` couldn't edit the file."""
+        if self.path.read_bytes().count(MARKED_MODE) != 1:
+            raise Failure(f"can't tell which line of {self.path} to edit. Set {TLS} in it yourself")
+        require_replaceable(self.path)
+
+    def enable_tls(self) -> None:
+        self._write(TLS_MARK.sub(rb"\1", self.path.read_bytes()))
+
+    def disable_tls(self) -> None:
+        """Replaces the marked line, so that uncommenting the others later adds no second mode."""
+        self._write(self.path.read_bytes().replace(MARKED_MODE, MODE_OFF))
+
+    def _write(self, text: bytes) -> None:
+        self._kubectl.before_change()
+        old = self.path.stat()
         with replacing(self.path) as draft:
-            draft.write_bytes(before + str(replicas).encode() + after)
+            draft.write_bytes(text)
             with contextlib.suppress(PermissionError):  # only root can give a file away
                 os.chown(draft, old.st_uid, old.st_gid)
             draft.chmod(stat.S_IMODE(old.st_mode))

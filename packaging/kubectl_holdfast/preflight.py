@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from .cell import View
-from .cluster import IDS, MAINTENANCE, NAME, Claim, Container, Pod, StatefulSet, claim_name
+from .cluster import IDS, MAINTENANCE, NAME, TLS, Claim, Container, Pod, StatefulSet, claim_name
 from .console import Failure, NotYet
 from .deployment import Deployment
 from .diagnosis import scale_up_advice
 from .journal import JOURNAL, Progress
 from .lease import LEASE
+from .tls import require_secret
 from .volume import Volume
 
 
@@ -45,11 +46,27 @@ def check_template(deployment: Deployment, stateful_set: StatefulSet, is_new: bo
                               "persistentVolumeClaimRetentionPolicy.whenScaled to Retain")
 
 
+def check_tls(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -> None:
+    """Restored nodes have data, so they would start without a TLS setting, as an open cell.
+
+    That is allowed only in place of an installed cell, which is open already.
+    """
+    is_installed = not is_new and deployment.cluster.ids() is not None
+    if stateful_set.container.lacks_tls_setting and not is_installed:
+        raise Failure(f"the StatefulSet doesn't set {TLS}, so anyone who reaches the new cell "
+                      "could read and change everything. Uncomment the `#tls` lines of "
+                      f'{deployment.manifest.path}, or set only that variable, to "off". If the '
+                      "StatefulSet exists, apply the manifest")
+    if is_new and stateful_set.mounts_tls_secret:
+        require_secret(deployment)
+
+
 def require_tls_for_rules(container: Container, enforces_rules: bool, source: str) -> None:
     if enforces_rules and not container.may_use_tls:
         raise Failure(f"{source} has access rules, under which nodes refuse each other without "
-                      "TLS, but the StatefulSet doesn't use TLS. Follow Enable TLS in "
-                      "kubernetes.md, and if the StatefulSet exists, apply the manifest")
+                      "TLS, but the StatefulSet doesn't use TLS. Create the certificates as in "
+                      f"kubernetes.md, uncomment the manifest's `#tls` lines, set {TLS} to "
+                      "`required`, and if the StatefulSet exists, apply the manifest")
 
 
 def refuse_external_members(views: list[View]) -> None:

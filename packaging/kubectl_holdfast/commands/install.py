@@ -1,15 +1,18 @@
 """`install`: bootstraps a cell in a namespace that has no trace of one."""
 
-from ..cluster import IDS, NAME, claim_name
+from ..cluster import IDS, NAME, TLS, StatefulSet, claim_name
 from ..console import Failure
 from ..deployment import Deployment
 from ..journal import INSTALL
 from ..plan import Plan
+from ..tls import BACKUP_IDENTITY, require_secret
 from .status import NO_IDS_WARNING
 from .update import check_manifest
 
+OPEN_CELL = "anyone who reaches the pods can read and change everything"
 
-def plan(deployment: Deployment) -> Plan:
+
+def plan(deployment: Deployment, no_tls: bool) -> Plan:
     cluster, journal = deployment.cluster, deployment.journal
     deployment.require_no_restore()
     exists, has_ids = cluster.stateful_set() is not None, cluster.ids() is not None
@@ -29,13 +32,49 @@ def plan(deployment: Deployment) -> Plan:
         check_manifest(deployment)
 
     steps = Plan("The cell is installed.", needs_confirmation=False)
+    if no_tls:
+        plan_plaintext(deployment, steps, wanted)
+    else:
+        plan_tls(deployment, steps, wanted)
     if not is_own_run:
         steps.add("record that an installation has begun", journal.put, INSTALL, {"begun": True})
     steps.add(f"apply {deployment.manifest.path}", apply, deployment)
     steps.add(f"wait until {founders} pods are ready", deployment.wait_until_ready, range(founders))
     steps.add(f"create the ConfigMap {IDS}, which disables bootstrap", cluster.change_ids, {})
-    steps.add("delete the progress record", journal.drop, INSTALL)
+    plan_last_steps(deployment, steps, has_tls=not no_tls)
     return steps
+
+
+def plan_tls(deployment: Deployment, steps: Plan, wanted: StatefulSet) -> None:
+    manifest, container = deployment.manifest, wanted.container
+    if container.variable(TLS) in ("off", "optional"):
+        raise Failure(f"{manifest.path} sets {TLS} to `{container.tls}`, but access rules need "
+                      "`required`. Set that, and uncomment any `#tls` lines. For a cell in which "
+                      f"{OPEN_CELL}, set `off` and pass --no-tls")
+    if container.lacks_tls_setting:
+        manifest.require_tls_lines()
+        steps.add(f"uncomment the `#tls` lines of {manifest.path}", manifest.enable_tls)
+    if container.lacks_tls_setting or wanted.mounts_tls_secret:
+        require_secret(deployment, f". For a cell in which {OPEN_CELL}, pass --no-tls")
+
+
+def plan_plaintext(deployment: Deployment, steps: Plan, wanted: StatefulSet) -> None:
+    manifest = deployment.manifest
+    if not wanted.container.is_plaintext or wanted.mounts_tls_secret:
+        raise Failure(f"{manifest.path} may use TLS. Leave out --no-tls, or remove its TLS "
+                      f'settings and Secret, and set {TLS} to "off"')
+    steps.notes.append(f"without TLS, {OPEN_CELL}.")
+    if wanted.container.lacks_tls_setting:
+        manifest.require_tls_lines()
+        steps.add(f'set {TLS} to "off" in {manifest.path}', manifest.disable_tls)
+
+
+def plan_last_steps(deployment: Deployment, steps: Plan, *, has_tls: bool) -> None:
+    if has_tls:
+        steps.add(f"enable access rules, with one that makes `{BACKUP_IDENTITY}` an administrator "
+                  "for the backup CronJob", deployment.wait, "the cell to enable the rules",
+                  lambda: deployment.cell.enable_rules(BACKUP_IDENTITY))
+    steps.add("delete the progress record", deployment.journal.drop, INSTALL)
 
 
 def apply(deployment: Deployment) -> None:
@@ -68,5 +107,6 @@ def plan_for_existing_cell(deployment: Deployment, has_ids: bool) -> Plan:
     if not has_ids:
         steps.notes.append(NO_IDS_WARNING)
     if deployment.journal.get(INSTALL):
-        steps.add("delete the progress record", deployment.journal.drop, INSTALL)
+        live = deployment.cluster.require_stateful_set().container
+        plan_last_steps(deployment, steps, has_tls=not live.is_plaintext)
     return steps

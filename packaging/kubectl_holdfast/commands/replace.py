@@ -9,6 +9,7 @@ from ..deployment import Deployment
 from ..diagnosis import evidence_of_loss, scale_up_advice
 from ..membership import Seat
 from ..plan import Plan
+from ..tls import require_setting_for_empty_pod
 from ..waiting import GaveUp, wait
 
 POD_START_S = 30.0
@@ -47,6 +48,7 @@ def plan(deployment: Deployment, index: int, discard_volume: bool) -> Plan:
         return steps
 
     if member is None or not member.is_voter:
+        require_setting_for_empty_pod(deployment, index)
         seat.plan_addition(steps, member)
         seat.plan_promotion(steps)
     steps.add(f"wait until {seat.name} is ready", deployment.wait_until_ready, [index])
@@ -64,6 +66,8 @@ def why_replace(deployment: Deployment, index: int, member: Node, discard_volume
         # Health comes first: a pod keeps its volume mounted after the claim has become Lost.
         if is_healthy(deployment.cell.leaders_view()):
             return ""
+        # Without the setting, an empty pod exits before it can show that it is empty.
+        require_setting_for_empty_pod(deployment, index)
         if evidence := evidence_of_loss(deployment.cluster, deployment.cell, index):
             return evidence
         pod = deployment.cluster.pods().get(index)

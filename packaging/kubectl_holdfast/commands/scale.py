@@ -5,6 +5,7 @@ from ..console import Failure, NotYet
 from ..deployment import Deployment
 from ..membership import Seat
 from ..plan import Plan
+from ..tls import require_setting_for_empty_pod
 
 LARGEST_SIZE = 5
 
@@ -21,6 +22,8 @@ def plan(deployment: Deployment, size: int) -> Plan:
     if newcomers and newcomers[0].index < FIRST_PODS:
         raise Failure(f"{newcomers[0].name} is not a voter. First run `kubectl holdfast replace "
                       f"{newcomers[0].name}`")
+    if newcomers:
+        require_setting_for_empty_pod(deployment, newcomers[0].index)
     leavers = [seat for seat in reversed(seats[size:]) if seat.member or seat.removal]
     if any(seat.member and seat.member.is_voter for seat in leavers):
         require_healthy(deployment, min(size, replicas))

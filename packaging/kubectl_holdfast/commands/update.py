@@ -5,7 +5,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from ..cluster import IDS, claim_name, pod_name
+from ..cluster import IDS, TLS, claim_name, pod_name
 from ..console import Failure, say
 from ..deployment import REPEAT_ADVICE, Deployment
 from ..diagnosis import scale_up_advice
@@ -28,14 +28,24 @@ def check_manifest(deployment: Deployment) -> list[str]:
                           "`kubectl holdfast scale`")))
     check_ids(deployment)
     # The pods keep their settings after somebody has applied a manifest without TLS.
-    modes = {live.container.tls} | {pod.container.tls for pod in deployment.cluster.pods().values()}
+    pods = deployment.cluster.pods().values()
+    modes = {live.container.tls} | {pod.container.tls for pod in pods}
     if wanted.container.tls == "off" and modes != {"off"}:
         raise Failure(f"the cell uses TLS, but {path} doesn't. Uncomment its `#tls` lines. To turn "
                       f"TLS off on purpose, run `kubectl apply` and {SCRIPT.name} yourself")
+    # A plaintext pod in a cell that requires TLS is never ready, and the update repairs it.
+    if wanted.container.tls == "required" and any(pod.is_ready and pod.container.is_plaintext
+                                                  for pod in pods):
+        raise Failure(f"{path} requires TLS, but the cell has pods without it, and its clients "
+                      f"would lose their locks. First update with {TLS} set to `optional`: see "
+                      "Enable TLS in kubernetes.md")
     notes = []
+    if wanted.container.lacks_tls_setting:
+        notes.append(f"{path} doesn't set {TLS}, so no pod can be added or replaced. To stay "
+                     'without TLS, set it to "off".')
     if wanted.container.tls == "optional" and "required" in modes:
         notes.append(f"{path} makes TLS optional, so the cell will accept plaintext connections.")
-    old_image, new_image = (each.container.spec.get("image") for each in (live, wanted))
+    old_image, new_image = live.container.image, wanted.container.image
     if old_image != new_image:
         notes.append(f"the image changes from {old_image} to {new_image}.")
     return notes

@@ -9,10 +9,13 @@ import subprocess
 import pytest
 import yaml  # type: ignore[import]
 
+import pages
+from cell import binary
 from stand_in_cluster import Claim
 from stand_in_kubectl import Rejected
-from stand_in_operator import MANIFEST, NEEDS, PLUGIN, address_of, operator_fixture  # noqa: F401
-from tools import PYTHON
+from stand_in_operator import (MANIFEST, NEEDS, PLUGIN, SECURED, SHIPPED, address_of,  # noqa: F401
+                               operator_fixture)
+from tools import PYTHON, run
 
 pytestmark = NEEDS
 
@@ -21,16 +24,90 @@ def is_call(*words):
     return lambda call: set(words) <= set(call.words)
 
 
+def reads_a_key(operator, certificate):
+    """The exit status of a client that connects over TLS."""
+    tls = operator.cluster.directory / "tls"
+    identity = ["--cert", tls / f"{certificate}.crt", "--key", tls / f"{certificate}.key"]
+    return operator.cluster.spawn_in(1, [
+        "env", "HOLDFAST_KEY_MAY_BE_READABLE=true", "lockctl", "--endpoints", address_of(0),
+        "--cacert", tls / "ca.crt", *(identity if certificate else []), "key", "get", "x"]).wait()
+
+
+def test_install_without_the_secret_prints_commands_that_create_it(operator):
+    for manifest in SHIPPED, SECURED:
+        operator.manifest.write_text(manifest)
+        output = operator.changes_nothing("install", status=1)
+        assert "holdfast-tls" in output.splitlines()[-1] and "--no-tls" in output.splitlines()[-1]
+    commands = "\n".join(line for line in output.splitlines() if line.startswith("  "))
+    # The commands can be repeated, and then keep the CA.
+    with operator.wrapped_kubectl('[[ $* != *apply* ]] || exec cat; echo "$@"; '
+                                  'for word; do [[ $word != --from-file=* ]] || '
+                                  'test -s "${word##*=}" || echo missing; done'):
+        runs = [run("bash", "-ec", f"PATH=~:$PATH\n{commands}\ncksum ~/holdfast-keys/ca.key",
+                    env=pages.environment(HOME=str(operator.home))) for _ in range(2)]
+    assert runs[0].splitlines()[-1] == runs[1].splitlines()[-1] and "missing" not in runs[0]
+    for secret in "holdfast-tls", "holdfast-backup-tls":
+        assert f"--context trial --namespace locks create secret generic {secret} " in runs[0]
+    shown = run(binary("bindings/cli/lockctl"), "cert", "show",
+                operator.home / "holdfast-keys/node-holdfast-0.holdfast.crt")
+    assert all(name in shown for name in ("holdfast-4.holdfast.locks.svc", "holdfast-client.locks"))
+
+
+def test_only_no_tls_installs_an_open_cell(operator):
+    operator.create_secret()
+    operator.refuses("install", "--no-tls")  # the manifest says `off`
+    operator.manifest.write_text(SECURED.replace("value: required", "value: optional"))
+    operator.refuses("install", "need `required`")
+    operator.manifest.write_text(SECURED)
+    operator.refuses("install --no-tls", "may use TLS")
+    operator.manifest.write_text(re.sub(".*#tls .*\n", "", SHIPPED))
+    for command in "install", "install --no-tls":
+        operator.refuses(command, "Set HOLDFASTD_TLS")
+
+    operator.cluster.secrets.clear()
+    operator.manifest.write_text(SHIPPED)
+    assert "anyone who reaches" in operator.changes_nothing("install --no-tls --dry-run")
+    assert operator.interrupt_after_each_step("install --no-tls") >= 4
+    assert operator.manifest.read_text() == MANIFEST
+    assert operator.lockctl(f"--endpoints {address_of(1)} run job -- echo hi") == "hi"
+    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
+
+
+def test_the_shipped_manifest_starts_no_cell_by_itself_or_from_a_backup(operator):
+    operator.deploy()
+    operator.plugin("backup cell.hf")
+    cluster, restore = operator.cluster, "restore cell.hf --longest-ttl 1s"
+    cluster.stateful_set = None
+    operator.wait_until(lambda: not cluster.pods, "the pods stay")
+    operator.manifest.write_text(SHIPPED)
+    operator.refuses("recover --longest-ttl 1s", "HOLDFASTD_TLS")
+    cluster.claims.clear()
+    cluster.config_maps.clear()
+    operator.refuses(restore, "HOLDFASTD_TLS")
+    operator.manifest.write_text(SECURED)
+    operator.refuses(restore, "Secret holdfast-tls")
+
+    operator.apply(SHIPPED)
+    operator.wait_until(lambda: [pod.exit_code for pod in cluster.pods.values()] == [78] * 3,
+                        "the pods don't exit")
+    operator.refuses(restore, "HOLDFASTD_TLS")
+
+
 def test_install_finishes_its_own_run_but_leaves_any_other_cell_alone(operator):
-    assert "Context trial, namespace locks" in operator.changes_nothing("install --dry-run")
-    operator.manifest.write_text(MANIFEST.replace("replicas: 3", "replicas: 5"))
+    operator.create_secret()
+    operator.manifest.write_text(SHIPPED.replace("replicas: 3", "replicas: 5"))
     operator.refuses("install", "bootstraps 3 nodes")
-    operator.manifest.write_text(MANIFEST)
-    assert operator.interrupt_after_each_step("install") >= 4
+    operator.manifest.write_text(SHIPPED)
+    assert "Context trial, namespace locks" in operator.changes_nothing("install --dry-run")
+    assert operator.interrupt_after_each_step("install") >= 6
+    assert operator.manifest.read_text() == SECURED
+    assert reads_a_key(operator, "backup") == 1  # it isn't set
+    assert reads_a_key(operator, "tls") == reads_a_key(operator, None) == 77
     assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
     assert operator.voters() == [1, 2, 3]
     assert "agree" in operator.changes_nothing("-n locks --context trial status")
-    assert "already installed" in operator.changes_nothing("install")
+    for command in "install", "install --no-tls":
+        assert "already installed" in operator.changes_nothing(command)
 
     ids = operator.cluster.config_maps.pop("holdfast-ids")
     assert "assigns no ID" in operator.changes_nothing("install")

@@ -10,7 +10,7 @@ import yaml  # type: ignore[import]
 import pages
 from cell import ROOT
 from cell_fixtures import cell_fixture
-from tools import attempt
+from tools import attempt, run
 
 LABEL = {"app.kubernetes.io/name": "holdfast"}
 ADDRESSES = [f"holdfast-{pod}.holdfast.locks.svc:7420" for pod in range(5)]
@@ -67,12 +67,26 @@ def test_unready_pods_have_names_and_kubernetes_replaces_no_pod_by_itself():
     assert stateful_set["spec"]["updateStrategy"] == {"type": "OnDelete"}
 
 
-@pytest.mark.parametrize("name", ["statefulset", "backup-cronjob", "example-cronjob"])
+@pytest.mark.parametrize("name", ["statefulset", "example-cronjob"])
 def test_the_tls_lines_mount_a_secret_and_allow_its_mode(name):
     pod = template_of(f"{name}.yaml", with_tls=True)["spec"]
     (container,) = pod["containers"]
     assert container["volumeMounts"][-1]["name"] == pod["volumes"][-1]["name"] == "tls"
     assert any(each["name"].endswith("_KEY_MAY_BE_READABLE") for each in container["env"])
+
+
+@pytest.mark.parametrize("has_secret", [False, True])
+def test_the_backup_job_uses_tls_if_its_secret_exists(has_secret, tmp_path):
+    pod = template_of("backup-cronjob.yaml")["spec"]
+    (container,) = pod["containers"]
+    assert pod["volumes"][-1]["secret"] == {"secretName": "holdfast-backup-tls", "optional": True}
+    if has_secret:
+        (tmp_path / "ca.crt").touch()
+    script = container["args"][-1].replace("$$", "$").replace("exec lockctl", "exec env #")
+    printed = run("sh", "-c", script.replace(container["volumeMounts"][-1]["mountPath"] + "/",
+                                             f"{tmp_path}/"), env={})
+    files = {"CACERT": "ca.crt", "CERT": "tls.crt", "KEY": "tls.key"} if has_secret else {}
+    assert dict(re.findall(r"^HOLDFAST_(\w+)=.*/(.*)", printed, re.MULTILINE)) == files
 
 
 def test_new_pods_bootstrap_with_names_that_resolve_in_every_namespace():

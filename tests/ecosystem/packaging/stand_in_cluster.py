@@ -21,13 +21,14 @@ from cell import ROOT, binary
 from network import Network
 
 IMAGE = runpy.run_path(str(ROOT / "packaging/make_image.py"))
+OWN_IMAGE = re.search(r"image: (\S+)", (ROOT / "packaging/statefulset.yaml").read_text("utf-8"))[1]
 PODS = range(5)
 NAMESPACES = ("locks", "drill")
 RESTART_DELAY_S = 2
 ENTER_CONTAINER = """
 mount -t tmpfs none /var/lib && mkdir /var/lib/holdfast && mount --bind "$1" /var/lib/holdfast
 mount --bind "$2/hosts" /etc/hosts && mount -t tmpfs -o "size=$3" none /dev/shm
-cd /var/lib/holdfast && PATH=$2/bin && shift 3 && exec "$@"
+cd /var/lib/holdfast && PATH=$4 && shift 4 && exec "$@"
 """
 # The first process of a PID namespace loses a signal that it gets before it has a handler.
 ENTRYPOINT = ["tini", "--", "sh", "-c", 'echo entered && exec "$@" >&2', "sh"]
@@ -68,7 +69,9 @@ class Cluster:
         self.directory, self.lock = directory, threading.RLock()
         self.namespace = NAMESPACES[0]
         self.stateful_set, self.config_maps, self.pods, self.claims = None, {}, {}, {}
+        self.secrets = set()  # their names; the files are in the directory tls
         self.dead_machines = set()  # pod indexes; their pods neither run nor finish terminating
+        self._images = {}  # name -> the directory of its programs
         self.is_cordoned = False  # only shown to the plugin
         self.shared_memory = "64m"
         self.daemon_events = []  # (time, "start" or "stop")
@@ -78,7 +81,8 @@ class Cluster:
     def __enter__(self):
         self._stack.enter_context(self.network)
         self._mounts = self._stack.enter_context(contextlib.ExitStack())
-        self._install_image()
+        self._write_files()
+        self.add_image(OWN_IMAGE, binary("daemon/holdfastd").parents[1])
         controller = threading.Thread(target=self._control)
         controller.start()
         self._stack.callback(self._kill_all)
@@ -89,14 +93,16 @@ class Cluster:
     def __exit__(self, *_):
         self._stack.close()
 
-    def _install_image(self):
-        programs = self.directory / "bin"
+    def add_image(self, image, build):
+        programs = self._images[image] = self.directory / f"bin-{len(self._images)}"
         programs.mkdir()
         for name in "busybox", *IMAGE["SHELL_COMMANDS"]:
             (programs / name).symlink_to(shutil.which("busybox"))
-        for path in binary("daemon/holdfastd"), binary("bindings/cli/lockctl"):
+        for path in build / "daemon/holdfastd", build / "bindings/cli/lockctl":
             (programs / path.name).symlink_to(path.resolve())
         (programs / "tini").symlink_to(shutil.which("tini"))
+
+    def _write_files(self):
         (self.directory / "holdfastd.toml").write_text(
             IMAGE["TEXT_FILES"]["/etc/holdfast/holdfastd.toml"])
         (self.directory / "hosts").write_text("".join(
@@ -155,7 +161,8 @@ class Cluster:
             del self.pods[pod.index]
         elif pod.claim or (claim and not claim.is_deleted):
             pod.claim = pod.claim or claim
-            if time.monotonic() >= pod.restart_at:
+            secrets = {volume["secret"]["secretName"] for volume in pod.spec.get("volumes", [])}
+            if time.monotonic() >= pod.restart_at and secrets <= self.secrets:
                 self._start(pod)
 
     def restart_exited_containers(self):
@@ -167,7 +174,8 @@ class Cluster:
 
     def _environment(self, pod):
         env = dict(each.split("=") for each in IMAGE["RUNTIME"]["Env"])
-        env |= {"PATH": str(self.directory / "bin"), guardian.MARK: os.environ[guardian.MARK],
+        env |= {"PATH": str(self._images[pod.spec["containers"][0]["image"]]),
+                guardian.MARK: os.environ[guardian.MARK],
                 "HOLDFASTD_CONFIG": str(self.directory / "holdfastd.toml")}
         env |= self.config_maps.get("holdfast-ids", {}).get("data", {})
         fields = {"metadata.name": pod.name, "metadata.namespace": self.namespace}
@@ -185,8 +193,8 @@ class Cluster:
             pod.process = subprocess.Popen(
                 ["nsenter", f"--net=/run/netns/{self.network.namespace(pod.index)}", "unshare",
                  "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-ec", ENTER_CONTAINER,
-                 "sh", pod.claim.path, self.directory, self.shared_memory, *AS_USER, *ENTRYPOINT,
-                 *command],
+                 "sh", pod.claim.path, self.directory, self.shared_memory, pod.env["PATH"],
+                 *AS_USER, *ENTRYPOINT, *command],
                 env=pod.env | {"PATH": os.environ["PATH"]}, stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE, stderr=log, start_new_session=True)
         with pod.process.stdout as output:

@@ -26,7 +26,7 @@ from cell import ROOT
 CONTEXT = "trial"
 LEASE = "holdfast-lease"
 RESOURCES = {"pvc": "persistentvolumeclaims", "pod": "pods", "configmap": "configmaps",
-             "statefulset": "statefulsets", "node": "nodes"}
+             "statefulset": "statefulsets", "node": "nodes", "secret": "secrets"}
 ROLE = yaml.safe_load((ROOT / "packaging/plugin-role.yaml").read_bytes())
 PROGRAM = """#!{python} -IS
 import _socket, os, sys
@@ -93,7 +93,7 @@ class Call:
     def is_change(self):
         """Of the cell or its objects. The plugin's lease doesn't count."""
         if self.verb == "exec":
-            return "member" in self.command or any(
+            return "member" in self.command or "acl" in self.command or any(
                 word in " ".join(self.command)
                 for word in ("busybox mv", 'cat >"', "tar -x", "rm -rf rest", 'rm -rf "$work'))
         return (self.verb not in ("auth", "config", "get", "logs") and not self.options.dry_run
@@ -230,6 +230,7 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
         else:
             found = {"statefulset": cluster.stateful_set,
                      "configmap": cluster.config_maps.get(name),
+                     "secret": name in cluster.secrets and {"metadata": {"name": name}},
                      "node": {"spec": {"unschedulable": cluster.is_cordoned}}}[kind]
         if not found and not call.options.ignore_not_found:
             raise Rejected(f'Error from server (NotFound): {kind} "{name}" not found')

@@ -250,8 +250,7 @@ class Operator:
         if has_ids:
             self.set_ids(ID_OF_POD_0="1")
 
-    def deploy_secured(self):
-        """With mTLS, and with access rules that give the nodes' certificate no rights."""
+    def create_secret(self):
         tls, lockctl = self.cluster.directory / "tls", binary("bindings/cli/lockctl").resolve()
         tls.mkdir()
         run(lockctl, "cert", "ca", cwd=tls)
@@ -259,6 +258,13 @@ class Operator:
                                        for suffix in ("", ".locks.svc")), cwd=tls)
         for suffix in "crt", "key":
             (tls / f"node-holdfast-0.holdfast.{suffix}").rename(tls / f"tls.{suffix}")
+        run(lockctl, "cert", "client", "backup", cwd=tls)
+        with self.cluster.lock:
+            self.cluster.secrets.add("holdfast-tls")
+
+    def deploy_secured(self):
+        """With mTLS, and with access rules that give the nodes' certificate no rights."""
+        self.create_secret()
         self.deploy(SECURED)
         assert self.attempt_lockctl(0, "acl", "set", "admin", "", "admin")[0]
         self.lockctl("acl enable --force")

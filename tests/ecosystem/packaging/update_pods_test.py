@@ -3,7 +3,8 @@
 import json
 
 from cell import ROOT, wait_for
-from stand_in_operator import MANIFEST, NEEDS, PATIENCE_S, operator_fixture  # noqa: F401
+from stand_in_operator import (MANIFEST, NEEDS, PATIENCE_S, SECURED, SHIPPED,  # noqa: F401
+                               operator_fixture)
 
 pytestmark = NEEDS
 
@@ -90,11 +91,12 @@ def test_update_refuses_other_replicas_or_ids_a_manifest_without_tls_and_a_delet
     assert "the image changes from localhost/" in operator.changes_nothing("update --dry-run")
     operator.manifest.write_text(secured.replace("replicas: 3", "replicas: 5"))
     operator.refuses("update", "5 replicas")
-    for manifest in MANIFEST, secured.replace("value: required", 'value: "off"'):
+    for manifest in SHIPPED, MANIFEST, secured.replace("value: required", 'value: "off"'):
         operator.manifest.write_text(manifest)
         operator.refuses("update", "the cell uses TLS")
     operator.apply(MANIFEST)  # the pods still have TLS
     operator.refuses("update", "the cell uses TLS")
+    operator.restart(1)  # its peers reject it, so the way back to `required` must stay open
     with_ids = secured + "---\n" + json.dumps({
         "kind": "ConfigMap", "metadata": {"name": "holdfast-ids"}, "data": {"ID_OF_POD_0": "1"}})
     operator.manifest.write_text(with_ids)
@@ -104,6 +106,24 @@ def test_update_refuses_other_replicas_or_ids_a_manifest_without_tls_and_a_delet
     operator.manifest.write_text(secured)
     operator.cluster.claims[1].is_deleted = True
     operator.refuses("update", "data-holdfast-1 is being deleted")
+
+
+def test_update_reaches_required_only_through_optional(operator):
+    operator.deploy()
+    operator.create_secret()
+    optional = SECURED.replace("value: required", "value: optional")
+    with operator.holder():
+        operator.manifest.write_text(SECURED)
+        operator.refuses("update", "`optional`")
+        # Neither an applied manifest nor one updated pod completes the first step.
+        operator.apply(optional)
+        operator.restart(2)
+        operator.wait_until_ready(3)
+        operator.refuses("update", "`optional`")
+        for manifest in optional, SECURED:
+            operator.manifest.write_text(manifest)
+            operator.plugin("update --yes")
+    assert [pod.env["HOLDFASTD_TLS"] for pod in operator.cluster.pods.values()] == ["required"] * 3
 
 
 def test_the_script_waits_out_a_killed_commands_lease_but_stops_for_a_renewed_one(operator):

@@ -1,0 +1,45 @@
+"""The checks that keep a command from starting an open cell, or pods that can't run."""
+
+import shlex
+
+from .cluster import NAME, TLS, TLS_SECRET, pod_name
+from .console import Failure, say
+from .deployment import Deployment
+
+BACKUP_IDENTITY = "backup"  # of backup-cronjob.yaml's certificate
+# As in docs/kubernetes.md.
+CREATE_SECRETS = """\
+( set -e; keys=~/holdfast-keys; ns={namespace}; mkdir -p -m 700 "$keys"
+secret() {{
+  {kubectl} create secret generic $1 \\
+    --from-file={{ca.crt="$keys"/ca.crt,tls.crt="$keys"/$2.crt,tls.key="$keys"/$2.key}} \\
+    --dry-run=client -o yaml | {kubectl} apply -f -
+}}
+[ -e "$keys"/ca.crt ] || lockctl cert ca --out "$keys"
+lockctl cert node --out "$keys" \\
+  {{holdfast-{{0..4}}.holdfast,holdfast,holdfast-client}}{{,.$ns{{,.svc{{,.cluster.local}}}}}}
+secret holdfast-tls node-holdfast-0.holdfast
+lockctl cert client {backup} --out "$keys"; secret holdfast-backup-tls {backup} )"""
+
+
+def require_secret(deployment: Deployment, alternative: str = "") -> None:
+    kubectl = deployment.kubectl
+    if kubectl.get("secret", TLS_SECRET):
+        return
+    say("These Bash commands create the certificates and their Secrets. They also create a CA, "
+        "unless ~/holdfast-keys has one. Keep its ca.key private.")
+    for line in CREATE_SECRETS.format(kubectl=shlex.join(["kubectl", *kubectl.options]),
+                                      namespace=shlex.quote(kubectl.namespace),
+                                      backup=BACKUP_IDENTITY).splitlines():
+        say(f"  {line}")
+    raise Failure(f"the namespace {kubectl.namespace} has no Secret {TLS_SECRET}, so nothing was "
+                  f"changed. Create it as shown above, and run the command again{alternative}")
+
+
+def require_setting_for_empty_pod(deployment: Deployment, index: int) -> None:
+    if deployment.cluster.require_stateful_set().container.lacks_tls_setting:
+        raise Failure(
+            f"the StatefulSet {NAME} doesn't set {TLS}, without which an empty pod can't start, so "
+            f'nothing was changed. To stay without TLS, set it to "off" in '
+            f"{deployment.manifest.path}, and apply that with `kubectl apply`. Then delete the pod "
+            f"{pod_name(index)} if it has exited, and run the command again")
