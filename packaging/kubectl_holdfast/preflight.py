@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 from .cell import View
 from .cluster import IDS, MAINTENANCE, NAME, TLS, Claim, Container, Pod, StatefulSet, claim_name
 from .console import Failure, NotYet
@@ -44,6 +46,23 @@ def check_template(deployment: Deployment, stateful_set: StatefulSet, is_new: bo
                 raise Failure(f"Kubernetes would delete the spare claim {claim_name(index)} once "
                               "it has had a pod. Set the StatefulSet's "
                               "persistentVolumeClaimRetentionPolicy.whenScaled to Retain")
+
+
+def describe_old_image(container: Container) -> str:
+    return (f"the image {container.image} is too old for this plugin, because its `lockctl "
+            "snapshot restore` lacks --longest-ttl. Set the current image in the manifest, and "
+            "apply it with `kubectl apply`")
+
+
+def check_image(deployment: Deployment, template: Container) -> None:
+    """The pods restart with the template's image. If none runs it yet, a new pod is asked later."""
+    pods = deployment.cluster.pods()
+    for index in sorted(pods, key=lambda index: not pods[index].is_ready):
+        if pods[index].is_running and pods[index].container.image == template.image:
+            with contextlib.suppress(NotYet):
+                if Volume(deployment.kubectl, index, deployment.timeout_s).can_restore():
+                    return
+                raise Failure(f"nothing was changed: {describe_old_image(template)}")
 
 
 def check_tls(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -> None:

@@ -23,6 +23,7 @@ import shutil
 import tarfile
 import tempfile
 import time
+from collections.abc import Iterable
 from pathlib import Path
 from typing import IO
 
@@ -44,6 +45,10 @@ from . import abort
 SIZE = FIRST_PODS
 
 
+class OldImage(Failure):
+    """A pod's lockctl can't create the new cell."""
+
+
 def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
     progress = load_progress(deployment, source, longest_ttl_s)
     restore, manifest = Restore(deployment, source, progress), deployment.manifest
@@ -58,6 +63,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
     if progress.phase == STOPPING:
         preflight.check_template(deployment, stateful_set, is_new)
         preflight.check_tls(deployment, stateful_set, is_new)
+        preflight.check_image(deployment, stateful_set.container)
         views = list(deployment.cell.views())
         # Pods that were copied from another namespace see the original cell's leader.
         view = next((view for view in views if view.leader and view.leader.pod is not None), None)
@@ -146,6 +152,12 @@ class Restore(Maintenance):
             raise Failure(f"somebody has removed {MAINTENANCE} from {IDS}. Pause GitOps. "
                           + advice_on_starting_over(self._progress))
 
+    def _check_image(self, indexes: Iterable[int], advice: str = "") -> None:
+        for volume in (self.volumes[index] for index in indexes):
+            if not self.on(volume, "show its lockctl's options", volume.can_restore):
+                container = self._cluster.pods()[volume.index].container
+                raise OldImage(preflight.describe_old_image(container) + advice)
+
     # -- stopping ----------------------------------------------------------------------------------
 
     def stop(self, view: View | None) -> None:
@@ -176,7 +188,7 @@ class Restore(Maintenance):
     def _try_pods(self, view: View, replicas: int, old: set[str]) -> None:
         """Starts the spare claims' pods, and restarts one follower, while the cell keeps working.
 
-        Only a new pod shows whether it can be scheduled, and whether its image and Secrets exist.
+        Only a new pod shows whether it can be scheduled, and whether its image and Secrets work.
         """
         pods = self._cluster.pods()
         voters = [node.pod for node in view.members if node.is_voter]
@@ -193,7 +205,8 @@ class Restore(Maintenance):
                 (followers[:1], "a follower's pod to restart", "The other pods might not either.")):
             try:
                 wait(goal, lambda: self.make_idle(indexes, old), self._deployment.timeout_s, advice)
-            except GaveUp as error:
+                self._check_image(indexes)
+            except (GaveUp, OldImage) as error:
                 say("The cell couldn't be started again, so the command is aborted:")
                 abort.plan(self._deployment).run()
                 raise Failure(f"the cell wasn't stopped: {error}") from None
@@ -202,6 +215,8 @@ class Restore(Maintenance):
 
     def generate(self) -> None:
         progress = self._progress
+        self._check_image(range(self.pod_count),
+                          ". Then delete the pods, and run the command again")
         if progress.phase == STOPPING:
             progress.stage = self._choose_stage()
             self._enter(GENERATING)

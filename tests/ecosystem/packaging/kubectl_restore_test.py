@@ -18,6 +18,7 @@ RESTORE = "restore cell.hf --longest-ttl 1s"
 def check_restored(operator, stage):
     assert operator.voters() == [1, 2, 3]
     assert operator.lockctl("key get stage") == stage
+    operator.lockctl("run -n free -- true")  # the plugin has waited, so the cell doesn't
     assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
     for pod in operator.uids("claims"):
         assert (operator.volume(pod) / "namespace").read_text() == operator.cluster.namespace + "\n"
