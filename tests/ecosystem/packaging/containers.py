@@ -7,11 +7,15 @@ import os
 import pathlib
 import signal
 import subprocess
+import sys
 import tarfile
 
 import guardian
-from cell import wait_for
-from tools import attempt
+from cell import ROOT, wait_for
+from tools import PYTHON, attempt, run
+
+sys.path.insert(0, str(ROOT / "tests/ecosystem/releases"))
+import released  # noqa: E402
 
 # Runs the rest of a command in a network namespace with nothing but loopback.
 ALONE = ["unshare", "-n", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
@@ -30,6 +34,19 @@ mount -o remount,bind,ro "$1"
 shift 4
 exec "$@"
 """
+
+
+def previous_release():
+    """Its sources, which have its build in `build`."""
+    return released.build_of(released.PREVIOUS).parent
+
+
+def make_image(source, build, directory):
+    """Returns the archive."""
+    run("install", "--strip", "-Dt", directory / "bin", build / "daemon/holdfastd",
+        build / "bindings/cli/lockctl", build / "bindings/cpp/libholdfast.so.1")
+    run(PYTHON, "-B", source / "packaging/make_image.py", directory, directory / "image.tar")
+    return directory / "image.tar"
 
 
 class Image:

@@ -60,20 +60,13 @@ class Guide:
             script = script.replace(*replacing)
         return self.shell(script)
 
-    def enable_tls(self, replacing=None):
-        self.follow("Enable TLS", replacing=replacing)
-        if self.page == ROOT / PAGE:
-            self.follow("Enable TLS", 1)
-
     def deploy(self):
         if self.has_tls:
-            self.enable_tls()
-        assert self.follow("Deploy a cell").endswith("hi\n")
-        self.enable_access_rules()
-
-    def enable_access_rules(self):
-        if self.has_tls:
-            self.shell(block("Enable TLS", 2))
+            self.follow("Create the certificates")
+            assert self.follow("Deploy a cell").endswith("hi\n")
+            self.follow("Connect clients", 1)
+        else:
+            self.follow("Deploy without TLS")
 
     def voters(self):
         members = json.loads(self.shell("ctl -o json members 2>/dev/null"))["members"]
@@ -139,16 +132,20 @@ class Guide:
                    f"kubectl -n {namespace} wait job/now --for=condition=Complete --timeout=3m")
         return self.cluster.kubectl("-n", namespace, "logs", "job/now")
 
+    def start_client(self, name, manifests, script):
+        """Runs the script in the namespace apps, in the pod of that directory's example job."""
+        example = yaml.safe_load((manifests / "example-cronjob.yaml").read_text())
+        spec = example["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+        spec["containers"][0]["command"] = ["sh", "-c", script]
+        self.cluster.create({"apiVersion": "v1", "kind": "Pod", "spec": spec,
+                             "metadata": {"name": name, "namespace": "apps"}})
+
     @contextlib.contextmanager
     def holders(self, ttl="10s", must_keep_locks=True):
         """Clients in another namespace, like the example job, hold locks. Yields their log."""
-        example = yaml.safe_load((self.directory / "example-cronjob.yaml").read_text())
-        spec = example["spec"]["jobTemplate"]["spec"]["template"]["spec"]
-        spec["containers"][0]["command"] = ["sh", "-c", "".join(
+        self.start_client("holders", self.directory, "".join(
             f"(lockctl run --ttl {ttl} reports/{n} -- sh -c 'echo HELD; exec sleep 9999'; "
-            "echo LOST) & " for n in range(HOLDERS)) + "wait"]
-        self.cluster.create({"apiVersion": "v1", "kind": "Pod", "spec": spec,
-                             "metadata": {"name": "holders", "namespace": "apps"}})
+            "echo LOST) & " for n in range(HOLDERS)) + "wait")
 
         def output():
             return self.cluster.attempt("kubectl", "-n", "apps", "logs", "--timestamps",
