@@ -1,8 +1,8 @@
-"""The cron guide's commands for containers, on a real Docker engine.
+"""The commands for containers in cron.md and install.md, on a real Docker engine.
 
 ./dev test --long docker_test.py
 
-The image includes the libraries of the lockctl under test. portable_test.py checks that the
+The job's image includes the libraries of the lockctl under test. portable_test.py checks that the
 archive's lockctl needs only the C and C++ runtimes.
 """
 
@@ -13,11 +13,12 @@ import shutil
 
 import pytest
 
-from cell import binary, wait_for
+from cell import ROOT, binary, wait_for
+from containers import make_image, previous_release
 from engine_host import ADDRESS, NEEDS, EngineHost
 from environment import IS_LONG
-from pages import blocks_of
-from tools import run
+from pages import blocks_of, steps_of
+from tools import build_under_test, run, version
 
 pytestmark = [
     pytest.mark.skipif(not IS_LONG, reason="only with ./dev test --long"),
@@ -169,3 +170,52 @@ def test_jobs_overlap_after_max_hold_only_with_lockctl_outside(jobs, form, secon
         check_exit(jobs.start(form, "--ttl 10m"), 0)
         check_exit(first, 76)
     assert jobs.runs() == ["alone", second_run]
+
+
+@pytest.fixture(name="engine")
+def fixture_engine(host, tmp_path):
+    """The host, with Holdfast's image."""
+    host.run("docker", "load", "-i", make_image(ROOT, build_under_test(), tmp_path / "current"))
+    yield host
+    host.run("sh", "-ec", "docker ps -aq | xargs -r docker rm -f; docker volume prune -f; "
+                          "docker network prune -f")
+
+
+def test_the_first_node_of_the_install_page_is_closed_and_the_second_serves_containers(engine):
+    image = f"localhost/holdfast:{version()}"
+    refused = engine.attempt("docker", "run", "--rm", image)
+    assert refused.returncode == 78 and "`tls`" in refused.stdout
+    outputs = [engine.run("sh", "-ec", command) for command, _ in steps_of("docs/install.md")
+               if command.startswith("docker") and "docker load" not in command]
+    assert outputs.count("hi\n") == 2
+    address = engine.run("docker", "inspect", "-f", "{{.NetworkSettings.IPAddress}}",
+                         "lock").strip()
+    neighbour = ["docker", "run", "--rm", image]
+    engine.run(*neighbour, "wget", "-qO-", f"http://{address}:7430/livez")
+    assert "refused" in engine.attempt(*neighbour, "wget", "-qO-",
+                                       f"http://{address}:7420/v1/locks").stdout
+
+
+@pytest.mark.parametrize("settings", ["", "-e HOLDFASTD_TLS=off"], ids=["unset", "off"])
+def test_a_node_of_the_previous_image_keeps_its_holder_under_the_new_one(engine, tmp_path,
+                                                                         settings):
+    source = previous_release()
+    old = engine.run("docker", "load", "-qi",
+                     make_image(source, source / "build", tmp_path / "previous")).split()[-1]
+    node = "docker run -d --name lock --network locks --read-only -v lock:/var/lib/holdfast"
+    engine.run("sh", "-ec", f"""
+        docker network create locks
+        {node} {old}
+        docker run -d --name holder --network locks -e HOLDFAST_ENDPOINTS=lock {old} \\
+          lockctl run --ttl 1m job -- sh -c 'until [ -e /tmp/done ]; do sleep 0.1; done'""")
+    engine.wait_until("docker", "exec", "lock", "lockctl", "held", "job")
+    engine.run("sh", "-ec", f"""
+        docker stop lock; docker rm lock
+        {node} {settings} localhost/holdfast:{version()}
+        docker exec lock lockctl held job
+        docker restart lock
+        docker exec lock lockctl held job
+        docker exec holder sh -c ': >/tmp/done'""")
+    assert engine.run("docker", "wait", "holder") == "0\n"
+    status = engine.attempt("docker", "exec", "lock", "lockctl", "-o", "json", "status")
+    assert ("tls_unset" in status.stdout) == (not settings)
