@@ -12,7 +12,7 @@ import shutil
 import pytest
 
 from cell import ROOT
-from containers import ALONE, Container, Image
+from containers import ALONE, SOCKET_ONLY, Container, Image
 from pages import blocks_of
 from roots import APT, Root
 from tools import LOCAL_CELL, run, version
@@ -264,7 +264,7 @@ def test_the_image_of_the_packages(tmp_path):
     run("skopeo", "copy", f"oci-archive:{archive}", f"oci:{tmp_path}/layout:{version()}")
     run("umoci", "unpack", "--image", f"{tmp_path}/layout:{version()}", tmp_path / "bundle")
     assert (tmp_path / "bundle/rootfs/usr/bin/holdfastd").is_file()
-    with Container(Image(archive, tmp_path), tmp_path, ALONE) as container:
+    with Container(Image(archive, tmp_path), tmp_path, ALONE, environment=SOCKET_ONLY) as container:
         container.check_main_job()
 
 

@@ -107,6 +107,10 @@ def test_a_hidden_name_is_in_no_answer_from_memory_or_from_the_record(tmp_path):
         make_events(cell, owner, pool)
         make_rows(cell, owner)
         named = root.session(ttl=600, reason=HIDDEN)
+        must(cell, "acl", "set", "admin", "", "admin")
+        must(cell, "acl", "set", "reader", "open", "read")
+        must(cell, "acl", "set", "*", HIDDEN, "use")
+        must(cell, "acl", "enable", "--force")
         # Anybody may ask for a lease without a name by its id.
         taken = lockctl("--endpoints", cell.endpoints, "--cacert", ca.file, "-o", "json",
                         "acquire", f"{HIDDEN}/held", "--ttl", "1h")
@@ -114,9 +118,7 @@ def test_a_hidden_name_is_in_no_answer_from_memory_or_from_the_record(tmp_path):
         # The holder of a lock that the reader may read waits for one that it may not.
         pool.submit(hold_and_wait, blocked)
         wait_for(lambda: root.describe(f"{HIDDEN}/held").waiters, "it waits")
-        must(cell, "acl", "set", "admin", "", "admin")
-        must(cell, "acl", "set", "reader", "open", "read")
-        must(cell, "acl", "enable", "--force")
+        must(cell, "acl", "rm", "*", HIDDEN)
         refused = lockctl("--endpoints", cell.endpoints, *flags(ca.client("outsider")), "key",
                           "put", f"{HIDDEN}/refused", "x")
         assert refused.returncode == DENIED
