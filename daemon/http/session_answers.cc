@@ -73,8 +73,8 @@ std::string why_not_granted(const base::Error& error) {
   const std::string lock = base::error_detail(error, "lock");
   if (error.code == ErrorCode::kLockDelay) {
     return fmt::format(
-        "lock \"{}\" is unavailable for another {} ms, because its last "
-        "holder lost it and may still be writing (lock-delay)",
+        "lock \"{}\" is unavailable for up to {} ms, because its last "
+        "holder lost it and may still be writing (lock-delay or forced release)",
         lock, base::error_detail(error, "remainingMs"));
   }
   if (const std::string reason = base::error_detail(error, "reason"); !reason.empty()) {

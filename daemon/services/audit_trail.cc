@@ -14,6 +14,8 @@ std::optional<AuditEvent> audit_event_of(const base::EventRow& event) {
   const std::string_view cause = event.cause;
   switch (event.type) {
     case base::EventType::kForce: return AuditEvent::kReleaseForced;
+    case base::EventType::kDelay:
+      return cause == "ended" ? std::optional(AuditEvent::kReleaseForced) : std::nullopt;
     case base::EventType::kMember: return AuditEvent::kMembersChanged;
     case base::EventType::kLeaseClose:
       return event.is_by_other ? std::optional(AuditEvent::kLeaseClosed) : std::nullopt;

@@ -128,6 +128,7 @@ struct ForceRelease {
   token @1 :UInt64;
   reason @2 :Text;
   by @3 :Text;                 # who does it, in words
+  now @4 :Bool;                # don't wait for the holder to stop. Implied below feature level 7
 }
 
 struct Reconfigure {

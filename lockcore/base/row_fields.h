@@ -166,6 +166,22 @@ struct Table<HoldRow> {
 };
 
 template <>
+struct Table<ForcedHoldRow> {
+  static constexpr const char* kName = "forced_hold";
+  template <class V, class R>
+  static void visit(V& visitor, R& row) {
+    visitor("token", row.token);
+    visitor("lock", row.lock);
+    visitor("lease", row.lease);
+    visitor("mode", row.mode);
+    visitor("permits", row.permits);
+    visitor("until_ms", row.until_ms);
+    visitor("delay_until_ms", row.delay_until_ms);
+    visitor("permit_numbers", row.permit_numbers);
+  }
+};
+
+template <>
 struct Table<WaiterRow> {
   static constexpr const char* kName = "waiter";
   template <class V, class R>
@@ -278,6 +294,7 @@ class LevelOfRow {
   static FeatureLevel of(const Row& row) {
     LevelOfRow finder;
     if constexpr (std::is_same_v<Row, RuleRow>) finder.level_ = level_of(row.key);
+    if constexpr (std::is_same_v<Row, ForcedHoldRow>) finder.level_ = kForcedWaitLevel;
     Table<Row>::visit(finder, row);
     return finder.level_;
   }

@@ -150,6 +150,18 @@ struct HoldRow {
   std::vector<uint32_t> permit_numbers = {};  // of a semaphore, ascending (M4)
 };
 
+// A hold that was released by force, and blocks others because its holder may still be working.
+struct ForcedHoldRow {
+  Token token;  // unique: the key
+  std::string lock;
+  LeaseId lease;
+  Mode mode = Mode::kExclusive;
+  uint32_t permits = 1;
+  uint64_t until_ms = 0;        // the cell time at which the wait ends at the latest
+  uint64_t delay_until_ms = 0;  // the end of its lock-delay, which runs meanwhile; 0: none
+  std::vector<uint32_t> permit_numbers = {};
+};
+
 struct WaiterRow {
   Revision queued;  // unique: the key, and the order
   std::string lock;
@@ -338,6 +350,7 @@ struct StateWrite {
   Changes<PolicyRow, PolicyKey> policies;
   std::shared_ptr<const EventRows> events;  // ascending; null: none
   Changes<RuleRow, RuleKey> rules = {};
+  Changes<ForcedHoldRow, Token> forced_holds = {};
   CellId cell = {};  // whose record this is, for its backups (kinship.h); 0: unchanged
 };
 
@@ -355,15 +368,16 @@ struct StateRows {
   std::vector<SequenceRow> sequences;
   std::vector<PolicyRow> policies;
   std::vector<RuleRow> rules = {};
+  std::vector<ForcedHoldRow> forced_holds = {};
 };
 
 // The same piece by piece, in that order, for a reader that must not hold all of it in memory. The
-// number of a table's rows comes before them. The rules are left out if there are none, because
-// older releases have no such table.
+// number of a table's rows comes before them. The rules and the forced holds are left out if there
+// are none, because files of lower feature levels may lack their tables.
 using StatePiece =
     std::variant<uint64_t, const MetaRow*, const LeaseRow*, const LockRow*, const HoldRow*,
                  const WaiterRow*, const ClientRow*, const AnswerRow*, const Config*, const KeyRow*,
-                 const SequenceRow*, const PolicyRow*, const RuleRow*>;
+                 const SequenceRow*, const PolicyRow*, const RuleRow*, const ForcedHoldRow*>;
 
 // "grant", "lease-open" and so on, as users see them.
 const char* event_type_name(EventType type);

@@ -86,6 +86,8 @@ struct AccessCheck {
     if (auto refusal = check_lease(body.lease)) return refusal;
     const Claim* hold = claims.find_hold(body.lock, body.token);
     if (hold != nullptr && hold->lease->row.id == body.lease) return std::nullopt;
+    const base::ForcedHoldRow* forced = claims.forced().find(body.lock, body.token);
+    if (forced != nullptr && forced->lease == body.lease) return std::nullopt;
     return caller.refuse(Right::kRead, body.lock);
   }
 

@@ -335,7 +335,8 @@ void ClaimTable::check_numbers() const {
         HF_ASSERT(was_free);
       }
     };
-    if (lock.delay != nullptr) count(lock.delay->permit_numbers);
+    if (const Delay* delay = lock.delay()) count(delay->permit_numbers);
+    forced_.visit_of(name, [&](const base::ForcedHoldRow& row) { count(row.permit_numbers); });
     for (const Claim* hold = lock.holders.front(); hold != nullptr;
          hold = ClaimsOfLock::next(hold)) {
       count(permit_numbers_of(*hold));
@@ -348,32 +349,89 @@ void ClaimTable::check_numbers() const {
   HF_ASSERT(pools == pools_.size());
 }
 
+namespace {
+
+Lost& lost_of(Lock& lock) {
+  if (lock.lost == nullptr) lock.lost = std::make_unique<Lost>();
+  return *lock.lost;
+}
+
+void drop_lost_if_empty(Lock& lock) {
+  if (!lock.lost->delay && lock.lost->forced.modes.total() == 0) lock.lost = nullptr;
+}
+
+// M4: a lost holder may still be using the things that its numbers stand for.
+std::vector<uint32_t> take_numbers(Claim& lost) {
+  if (lost.words == nullptr || HF_MUTANT(delay_frees_numbers)) return {};
+  return std::exchange(lost.words->permit_numbers, {});
+}
+
+}  // namespace
+
 void ClaimTable::delay(Claim& lost, uint64_t until_ms) {
-  const Lock& lock = lost.lock->second;
-  Delay delay = lock.delay == nullptr ? Delay() : std::move(*lock.delay);
-  delay.until_ms = std::max(delay.until_ms, until_ms);
-  delay.blocks |= conflicts_of(lost.mode);
-  delay.permits += lost.permits;
-  // M4: the lost holder may still be using the things that its numbers stand for.
-  if (lost.words != nullptr && !HF_MUTANT(delay_frees_numbers)) {
-    const std::vector<uint32_t> numbers = std::exchange(lost.words->permit_numbers, {});
-    delay.permit_numbers.insert(delay.permit_numbers.end(), numbers.begin(), numbers.end());
-  }
-  set_delay(lost.lock, std::move(delay));
+  join_delay(lost.lock, {until_ms, conflicts_of(lost.mode), lost.permits, take_numbers(lost)});
+}
+
+void ClaimTable::join_delay(LockRef lock, const Delay& more) {
+  std::optional<Delay>& present = lost_of(lock->second).delay;
+  Delay delay = present ? std::move(*present) : Delay();
+  delay.until_ms = std::max(delay.until_ms, more.until_ms);
+  delay.blocks |= more.blocks;
+  delay.permits += more.permits;
+  delay.permit_numbers.insert(delay.permit_numbers.end(), more.permit_numbers.begin(),
+                              more.permit_numbers.end());
+  set_delay(lock, std::move(delay));
 }
 
 void ClaimTable::set_delay(LockRef lock, Delay delay) {
-  if (lock->second.delay != nullptr) delays_.erase({lock->second.delay->until_ms, lock->first});
+  if (const Delay* before = lock->second.delay()) delays_.erase({before->until_ms, lock->first});
   delays_.emplace(delay.until_ms, lock->first);
-  lock->second.delay = std::make_unique<Delay>(std::move(delay));
+  lost_of(lock->second).delay = std::move(delay);
   dirty_locks_.add(*lock);
 }
 
 void ClaimTable::end_delay(LockRef lock) {
-  delays_.erase({lock->second.delay->until_ms, lock->first});
-  free_numbers(lock->second, lock->second.delay->permit_numbers);
-  lock->second.delay = nullptr;
+  const Delay& delay = *lock->second.delay();
+  delays_.erase({delay.until_ms, lock->first});
+  free_numbers(lock->second, delay.permit_numbers);
+  lock->second.lost->delay.reset();
+  drop_lost_if_empty(lock->second);
   dirty_locks_.add(*lock);
+}
+
+void ClaimTable::keep_as_forced(Claim& hold, uint64_t until_ms, uint64_t delay_until_ms) {
+  add_forced(hold.lock, {hold.id, std::string(hold.lock->first), hold.lease->row.id, hold.mode,
+                         hold.permits, until_ms, delay_until_ms, take_numbers(hold)});
+}
+
+void ClaimTable::add_forced(LockRef lock, base::ForcedHoldRow row) {
+  Held& forced = lost_of(lock->second).forced;
+  forced.modes.add(row.mode);
+  forced.permits += row.permits;
+  forced_.add(std::move(row));
+}
+
+void ClaimTable::remove_forced(LockRef lock, base::Token token, uint64_t now_ms) {
+  base::ForcedHoldRow row = forced_.remove(token);
+  Held& forced = lock->second.lost->forced;
+  forced.modes.remove(row.mode);
+  forced.permits -= row.permits;
+  if (HF_MUTANT(forced_wait_ends_delay)) row.delay_until_ms = 0;
+  if (row.delay_until_ms > now_ms) {
+    return join_delay(lock, {row.delay_until_ms, conflicts_of(row.mode), row.permits,
+                             std::move(row.permit_numbers)});
+  }
+  free_numbers(lock->second, row.permit_numbers);
+  drop_lost_if_empty(lock->second);
+}
+
+uint64_t ClaimTable::closed_until(const LockMap::value_type& lock) const {
+  if (lock.second.lost == nullptr) return 0;
+  uint64_t until_ms = lock.second.lost->delay ? lock.second.lost->delay->until_ms : 0;
+  forced_.visit_of(lock.first, [&until_ms](const base::ForcedHoldRow& row) {
+    until_ms = std::max({until_ms, row.until_ms, row.delay_until_ms});
+  });
+  return until_ms;
 }
 
 LockRef ClaimTable::first_delayed() {
@@ -381,8 +439,10 @@ LockRef ClaimTable::first_delayed() {
 }
 
 std::optional<uint64_t> ClaimTable::next_delay_end() const {
-  if (delays_.empty()) return std::nullopt;
-  return delays_.begin()->first;
+  std::optional<uint64_t> end_ms;
+  if (!delays_.empty()) end_ms = delays_.begin()->first;
+  const base::ForcedHoldRow* forced = forced_.first_to_end();
+  return forced == nullptr ? end_ms : std::min(forced->until_ms, end_ms.value_or(UINT64_MAX));
 }
 
 std::optional<uint64_t> ClaimTable::oldest_wait_since_ms() const {
@@ -429,11 +489,13 @@ void ClaimTable::take_changes(base::StateWrite& out) {
   erased_locks_.clear();
   out.holds.erase.swap(erased_holds_);
   out.waiters.erase.swap(erased_waiters_);
+  forced_.take_changes(out.forced_holds);
 }
 
 void ClaimTable::mark_recorded() {
   dirty_locks_.take([](const LockMap::value_type&) {});
   dirty_claims_.take([](const Claim&) {});
+  forced_.mark_recorded();
 }
 
 base::HoldRow hold_row(const Claim& claim) {
@@ -474,7 +536,7 @@ base::WaiterRow waiter_row(const Claim& claim) {
 }
 
 base::LockRow lock_row(const LockMap::value_type& lock) {
-  Delay delay = lock.second.delay == nullptr ? Delay() : *lock.second.delay;
+  Delay delay = lock.second.delay() == nullptr ? Delay() : *lock.second.delay();
   std::ranges::sort(delay.permit_numbers);
   return {std::string(lock.first),
           lock.second.revision,

@@ -13,6 +13,7 @@
 
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/dirty_rows.h"
+#include "lockcore/locks/forced_holds.h"
 #include "lockcore/locks/permit_pool.h"
 #include "lockcore/locks/wait_queue.h"
 
@@ -72,11 +73,12 @@ class ClaimTable {
 
   // -- permit numbers (M4) -----------------------------------------------------------------------
   // Gives a hold of a semaphore the lowest free numbers. They are free again when the hold is
-  // removed, or when the delay ends that took them over.
+  // removed, or when the delay or the forced wait ends that took them over.
   void number_permits(Claim& hold);
   // Takes the numbers that a recorded hold or delay has. False: one of them is taken already.
   bool restore_numbers(LockRef lock, const std::vector<uint32_t>& numbers);
-  void check_numbers() const;  // aborts unless exactly the numbers of holds and delays are taken
+  // Aborts unless exactly the numbers of holds, forced holds and delays are taken.
+  void check_numbers() const;
 
   // -- lock-delays -------------------------------------------------------------------------------
   // Adds what this hold, which is being lost, may still be doing. Its numbers go to the delay.
@@ -85,7 +87,17 @@ class ClaimTable {
   void end_delay(LockRef lock);
   // Ends first; end(): there is none.
   LockRef first_delayed();
+  // These two cell times include the waits of forced holds. closed_until() returns 0 for none.
   std::optional<uint64_t> next_delay_end() const;
+  uint64_t closed_until(const LockMap::value_type& lock) const;
+
+  // -- forced holds ------------------------------------------------------------------------------
+  const ForcedHolds& forced() const { return forced_; }
+  // Keeps blocking what this hold blocks, which the caller is about to remove. Takes its numbers.
+  void keep_as_forced(Claim& hold, uint64_t until_ms, uint64_t delay_until_ms);
+  void add_forced(LockRef lock, base::ForcedHoldRow row);
+  // What is left of its lock-delay at `now_ms` joins the lock's delay.
+  void remove_forced(LockRef lock, base::Token token, uint64_t now_ms);
 
   template <class Visit>
   void visit_claims(Visit visit) const {
@@ -135,6 +147,7 @@ class ClaimTable {
   void index(Claim& claim);
   void unindex(Claim& claim);
   void free_numbers(const Lock& lock, const std::vector<uint32_t>& numbers);
+  void join_delay(LockRef lock, const Delay& more);
 
   PolicyTable& policies_;
   LockMap locks_;                // each owns the claims in its lists
@@ -154,6 +167,7 @@ class ClaimTable {
   std::vector<base::Token> erased_holds_;
   std::vector<base::Revision> erased_waiters_;
   std::set<std::pair<uint64_t, std::string_view>> delays_;  // by their end
+  ForcedHolds forced_;
   std::set<std::string_view> backlogs_;
   std::map<std::string_view, const Lock*> awaited_;
 };

@@ -294,6 +294,7 @@ struct ForceRelease {
   base::Token token;
   std::string reason;
   std::string by;
+  bool now = false;  // don't wait for the holder to stop; implied below kForcedWaitLevel
 
   static constexpr Traits kTraits{"forceRelease", kFirstLevel, Sender::kClient, Effect::kChanges,
                                   Needs::kAdminOfLock};

@@ -115,6 +115,7 @@ void fill(const ForceRelease& body, wire::ForceRelease::Builder out) {
   out.setToken(body.token.value);
   if (!body.reason.empty()) out.setReason(text(body.reason));
   if (!body.by.empty()) out.setBy(text(body.by));
+  out.setNow(body.now);
 }
 
 void fill(const Txn& body, wire::Txn::Builder out) {
@@ -423,7 +424,7 @@ SetHoldValue read(wire::SetHoldValue::Reader in) {
 
 ForceRelease read(wire::ForceRelease::Reader in) {
   return {get_text(in.getLock()), base::Token{in.getToken()}, get_text(in.getReason()),
-          get_text(in.getBy())};
+          get_text(in.getBy()), in.getNow()};
 }
 
 Txn read(wire::Txn::Reader in, From from) {

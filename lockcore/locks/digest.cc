@@ -167,6 +167,7 @@ uint64_t digest_of(const base::StateRows& rows) {
   add(d, rows.sequences);
   add(d, rows.policies);
   if (!rows.rules.empty()) add(d, rows.rules);
+  if (!rows.forced_holds.empty()) add(d, rows.forced_holds);
   return d.finish();
 }
 

@@ -28,7 +28,9 @@ struct Parent {
 // the chains of waiting holders are followed to their ends first. The crowds get the room left.
 class Explainer {
  public:
-  Explainer(const PolicyTable& policies, size_t limit) : policies_(policies), limit_(limit) {}
+  Explainer(const PolicyTable& policies, const ForcedHolds& forced, const LeaseTable& leases,
+            uint64_t now_ms, size_t limit)
+      : policies_(policies), forced_(forced), leases_(leases), now_ms_(now_ms), limit_(limit) {}
 
   // An admin's: nothing under it is granted, to whoever asks.
   void add_drain(std::string_view lock, Parent parent) {
@@ -98,7 +100,7 @@ class Explainer {
       Entry& first = chains.emplace_back(others.front());
       others.pop_front();
       // A reader behind a writer is kept waiting by the readers that the writer waits for.
-      first.needs_cause = !first.claim->held && waiter != nullptr && lock.delay == nullptr &&
+      first.needs_cause = !first.claim->held && waiter != nullptr && lock.lost == nullptr &&
                           policies_.drain_of(waiter->lock->first) == nullptr;
     }
     crowd_.insert(crowd_.end(), others.begin(), others.end());
@@ -171,9 +173,26 @@ class Explainer {
   }
 
   void add_delay(const LockMap::value_type& lock, Parent parent) {
-    if (lock.second.delay == nullptr) return;
+    if (lock.second.lost == nullptr) return;
+    uint64_t delay_until_ms = lock.second.delay() == nullptr ? 0 : lock.second.delay()->until_ms;
+    forced_.visit_of(lock.first, [&](const base::ForcedHoldRow& hold) {
+      add_forced(hold, parent);
+      delay_until_ms = std::max(delay_until_ms, hold.delay_until_ms);
+    });
+    if (delay_until_ms <= now_ms_) return;
     Blocker* blocker = next(lock.first, Blocker::Kind::kDelay, parent);
-    if (blocker != nullptr) blocker->until_cell_ms = lock.second.delay->until_ms;
+    if (blocker != nullptr) blocker->until_cell_ms = delay_until_ms;
+  }
+
+  void add_forced(const base::ForcedHoldRow& hold, Parent parent) {
+    Blocker* blocker = next(hold.lock, Blocker::Kind::kDelay, parent);
+    if (blocker == nullptr) return;
+    blocker->lease = hold.lease;
+    blocker->token = hold.token;
+    blocker->mode = hold.mode;
+    blocker->permits = hold.permits;
+    blocker->until_cell_ms = hold.until_ms;
+    blocker->owner = leases_.find(hold.lease)->row.owner;
   }
 
   void add(const Entry& entry) {
@@ -214,6 +233,9 @@ class Explainer {
   }
 
   const PolicyTable& policies_;
+  const ForcedHolds& forced_;
+  const LeaseTable& leases_;
+  const uint64_t now_ms_;  // cell time
   const size_t limit_;
   Explanation out_;
   std::vector<const Claim*> seen_;  // at most limit_
@@ -227,7 +249,8 @@ class Explainer {
 }  // namespace
 
 Explanation LockTable::explain_lock(std::string_view name, size_t limit) const {
-  Explainer explainer(state_->policies, limit);
+  Explainer explainer(state_->policies, state_->claims.forced(), state_->leases,
+                      state_->meta.cell_time_ms, limit);
   explainer.add_drain(name, {});
   const LockRef lock = state_->claims.find(name);
   if (lock != state_->claims.end()) explainer.begin_with_lock(*lock);
@@ -235,7 +258,8 @@ Explanation LockTable::explain_lock(std::string_view name, size_t limit) const {
 }
 
 Explanation LockTable::explain_lease(base::LeaseId id, size_t limit) const {
-  Explainer explainer(state_->policies, limit);
+  Explainer explainer(state_->policies, state_->claims.forced(), state_->leases,
+                      state_->meta.cell_time_ms, limit);
   const Lease* lease = std::as_const(state_->leases).find(id);
   if (lease != nullptr) explainer.begin_with_lease(*lease);
   return explainer.finish();

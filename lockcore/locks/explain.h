@@ -27,7 +27,7 @@ struct Blocker {
   Kind kind = Kind::kHolder;
   base::LeaseId lease;
   base::HolderId holder;
-  base::Token token;  // of a holder
+  base::Token token;  // of a holder; of a delay, if it is the wait of a forced hold
   base::Mode mode = base::Mode::kExclusive;
   uint32_t permits = 0;
   uint64_t position = 0;       // of a waiter, from 1

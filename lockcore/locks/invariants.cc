@@ -153,6 +153,7 @@ void LockTable::State::check_indexes() const {
   HF_ASSERT(leased_holds == holds && leased_waits == waiters);
 
   claims.check_numbers();
+  check_forced_holds();
   check_key_indexes();
   check_quotas();
 
@@ -180,6 +181,25 @@ void LockTable::State::check_indexes() const {
     HF_ASSERT(bytes == client.answer_bytes);
   });
   HF_ASSERT(pending == waiters && ops == clients.op_count());
+}
+
+void LockTable::State::check_forced_holds() const {
+  size_t count = 0;
+  for (const auto& [name, lock] : claims.locks()) {
+    if (lock.lost == nullptr) continue;
+    Held sum;
+    claims.forced().visit_of(name, [&](const base::ForcedHoldRow& row) {
+      const Lease* lease = leases.find(row.lease);
+      HF_ASSERT(lease != nullptr && lease->row.ended == 0);
+      sum.modes.add(row.mode);
+      sum.permits += row.permits;
+    });
+    HF_ASSERT(lock.lost->delay || sum.modes.total() != 0);
+    HF_ASSERT(sum.modes.conflicts() == lock.lost->forced.modes.conflicts());
+    HF_ASSERT(sum.permits == lock.lost->forced.permits);
+    count += sum.modes.total();
+  }
+  HF_ASSERT(count == claims.forced().size());
 }
 
 void LockTable::State::check_key_indexes() const {

@@ -211,6 +211,7 @@ void LockTable::State::end_leases(const std::vector<Lease*>& ending, EventType t
   }
   for (Lease* lease : ending) {
     out.ended.push_back(lease->row.id);
+    end_forced_waits_of(*lease);
     ends_left = std::max(ends_left, limits.ends_per_batch / base::kEndsShareOfLease);
     if (lease->holds.empty() || lease->row.kept_until_ms <= meta.cell_time_ms ||
         has_lost_min_hold(*lease)) {

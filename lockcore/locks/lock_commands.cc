@@ -44,12 +44,6 @@ base::Error of_another_kind(const LockRequest& request, const Lock& lock) {
                  " until nobody holds it or waits for it");
 }
 
-base::Error token_not_held(const std::string& lock, base::Token token) {
-  return {base::ErrorCode::kNotHeld,
-          "token " + std::to_string(token.value) + " doesn't hold lock \"" + lock + "\" now",
-          {{"lock", lock}}};
-}
-
 base::Error not_held(base::LeaseId lease_id, const std::string& name, base::Token token,
                      const Lock* lock) {
   base::Error error{base::ErrorCode::kNotHeld, "", {{"lock", name}}};
@@ -210,7 +204,7 @@ std::optional<base::Error> LockTable::State::refuse_claims(const Lease& lease, s
     return exhausted("holdsPerLease", limits.holds_per_lease,
                      "lease " + base::lease_text(lease.row.id) + " has too many holds and waits");
   }
-  if (claims.size() + count <= limits.holds) return std::nullopt;
+  if (claims.size() + claims.forced().size() + count <= limits.holds) return std::nullopt;
   return exhausted("holds", limits.holds, "the cell has no room for more holds and waits");
 }
 
@@ -220,9 +214,10 @@ base::Error LockTable::State::refuse_busy(const LockRequest& request) {
             "nothing is granted under \"" + drain->key.name + "\" now: " + drain->reason,
             {{"lock", request.name}, {"drain", drain->key.name}, {"reason", drain->reason}}};
   }
-  const Lock& lock = claims.find(request.name)->second;
-  if (!only_delayed(lock, mode_of(request), request.permits)) return would_block(request.name);
-  const uint64_t left_ms = lock.delay->until_ms - meta.cell_time_ms;
+  const LockRef lock = claims.find(request.name);
+  if (!only_delayed(lock->second, mode_of(request), request.permits))
+    return would_block(request.name);
+  const uint64_t left_ms = claims.closed_until(*lock) - meta.cell_time_ms;
   return {base::ErrorCode::kLockDelay,
           "lock \"" + request.name + "\" stays closed for " + std::to_string(left_ms) +
               " ms more: its last holder was lost",
@@ -397,7 +392,10 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const Release& b
     return lives ? lease_adopted(body.lease) : lease_not_found(body.lease);
   }
   Claim* hold = find_hold(body.lease, body.lock, body.token);
-  if (hold == nullptr) return refuse_not_held(body.lease, body.lock, body.token);
+  if (hold == nullptr) {
+    if (auto loss = release_forced(body)) return std::move(*loss);
+    return refuse_not_held(body.lease, body.lock, body.token);
+  }
   end_conversion_of(*hold, "released", "was released while it waited for another mode", out);
   if (op.client != hold->lease->row.client) count_loss(*hold);
   const bool is_own_name = caller_->name == hold->lease->row.owner->proven.name;
@@ -412,21 +410,6 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const Release& b
     for (LockRef lock : touched_) lock->second.touched = false;
     touched_.clear();
   }
-  return Done{meta.revision};
-}
-
-std::optional<Answer> LockTable::State::execute(const OpId&, const ForceRelease& body,
-                                                Applied& out) {
-  Claim* hold = claims.find_hold(body.lock, body.token);
-  if (hold == nullptr && HF_MUTANT(force_with_stale_token)) {
-    const LockRef lock = claims.find(body.lock);
-    if (lock != claims.end()) hold = lock->second.holders.front();
-  }
-  if (hold == nullptr) return token_not_held(body.lock, body.token);
-  end_conversion_of(*hold, "forced", "was ended by an admin", out);
-  const std::string note = body.by.empty() ? body.reason : body.reason + " (" + body.by + ")";
-  count_loss(*hold);
-  end_hold(*hold, EventType::kForce, "forced", with_proven_name(note));
   return Done{meta.revision};
 }
 
@@ -574,7 +557,7 @@ void LockTable::State::grant_request(Claim& first, Granted& granted) {
 }
 
 void LockTable::State::end_hold(Claim& hold, EventType type, const char* cause,
-                                const std::string& note) {
+                                const std::string& note, uint64_t wait_ms) {
   base::Revision revision = advance();
   base::EventRow& event = log_event(type, revision, hold, cause);
   event.held_ms = age_ms(hold);
@@ -583,18 +566,25 @@ void LockTable::State::end_hold(Claim& hold, EventType type, const char* cause,
   const bool is_lost =
       type == EventType::kExpire || (type == EventType::kForce && !HF_MUTANT(no_delay_after_force));
   const uint64_t delay_ms = hold.lease->row.lock_delay_ms;
+  uint64_t delay_until_ms = 0;
   if (is_lost && delay_ms != 0) {
     revision = advance();
     log_event(EventType::kDelay, revision, hold, cause);
-    claims.delay(hold, meta.cell_time_ms + delay_ms / (HF_MUTANT(delay_ends_early) ? 2 : 1));
+    delay_until_ms = meta.cell_time_ms + delay_ms / (HF_MUTANT(delay_ends_early) ? 2 : 1);
+  }
+  if (wait_ms != 0) {
+    claims.keep_as_forced(hold, meta.cell_time_ms + wait_ms, delay_until_ms);
+  } else if (delay_until_ms != 0) {
+    claims.delay(hold, delay_until_ms);
   }
   touch(hold.lock, revision);
   claims.remove(hold);
 }
 
 void LockTable::State::end_delays(Applied& out) {
+  end_due_forced_waits();
   for (LockRef lock = claims.first_delayed();
-       lock != claims.end() && lock->second.delay->until_ms <= meta.cell_time_ms;
+       lock != claims.end() && lock->second.delay()->until_ms <= meta.cell_time_ms;
        lock = claims.first_delayed()) {
     claims.end_delay(lock);
     touch(lock, lock->second.revision);

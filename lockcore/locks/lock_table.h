@@ -92,7 +92,7 @@ struct LockInfo {
   base::Revision revision;
   std::vector<HolderInfo> holders;  // in grant order
   std::vector<WaiterInfo> waiters;  // in queue order, conversions first
-  uint64_t delay_until_ms = 0;      // cell time until which a lock-delay keeps it closed; 0: none
+  uint64_t delay_until_ms = 0;      // cell time when its lock-delay and forced holds end; 0: none
   std::string drain;                // why an admin lets nobody have it now; empty: no drain
   uint64_t holder_count = 0, waiter_count = 0;  // of all: the lists may be cut
 };
@@ -173,7 +173,7 @@ class LockTable {
   // Would a try of one permit in this mode be granted now?
   bool could_acquire(std::string_view name, base::Mode mode) const;
   bool is_current(std::string_view name, base::Token token) const;
-  // The cell time at which the next lock-delay or minimum hold ends.
+  // The cell time at which the next lock-delay, forced hold or minimum hold ends.
   std::optional<uint64_t> next_delay_end() const;
   // The same after `after_ms`, with the minimum holds of leases that still live.
   std::optional<uint64_t> next_timed_end(uint64_t after_ms) const;
@@ -206,7 +206,7 @@ class LockTable {
 
   struct Counts {
     uint64_t leases = 0, locks = 0, holds = 0, waiters = 0, clients = 0;
-    uint64_t keys = 0, key_bytes = 0, policies = 0;
+    uint64_t keys = 0, key_bytes = 0, policies = 0, forced_holds = 0;
   };
   Counts counts() const;
 

@@ -82,7 +82,7 @@ LockInfo LockTable::describe(std::string_view name, size_t max_bytes) const {
   info.mode = lock.held().modes.strongest();
   info.capacity = lock.capacity;
   info.revision = lock.revision;
-  if (lock.delay != nullptr) info.delay_until_ms = lock.delay->until_ms;
+  info.delay_until_ms = state_->claims.closed_until(*found);
   info.holder_count = lock.held().modes.total();
   info.waiter_count = lock.waiter_count();
   size_t bytes = 0;
@@ -276,7 +276,8 @@ LockTable::Counts LockTable::counts() const {
           state.clients.size(),
           state.keys.keys().size(),
           state.keys.bytes(),
-          state.policies.policies().size()};
+          state.policies.policies().size(),
+          state.claims.forced().size()};
 }
 
 }  // namespace holdfast::locks

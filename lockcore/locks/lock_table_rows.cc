@@ -108,6 +108,7 @@ void sort_rows(base::StateRows& rows) {
   sort_by(rows.keys, &base::KeyRow::key);
   sort_by(rows.sequences, &base::SequenceRow::prefix);
   sort_by(rows.policies, &base::PolicyRow::key);
+  sort_by(rows.forced_holds, &base::ForcedHoldRow::token);
 }
 
 }  // namespace
@@ -141,6 +142,8 @@ base::StateRows LockTable::State::rows() const {
     out.rules.push_back(rule);
     return true;
   });
+  claims.forced().visit_all(
+      [&](const base::ForcedHoldRow& row) { out.forced_holds.push_back(row); });
   sort_rows(out);
   return out;
 }
@@ -169,6 +172,7 @@ class Loader {
     for (base::LeaseRow& row : rows.leases) load_lease(std::move(row));
     for (const base::LockRow& row : rows.locks) load_lock(row);
     for (base::HoldRow& row : rows.holds) load_hold(row);
+    for (base::ForcedHoldRow& row : rows.forced_holds) load_forced_hold(std::move(row));
     for (base::WaiterRow& row : rows.waiters) load_waiter(row, rows.holds);
     for (const base::AnswerRow& row : rows.answers) load_answer(row);
     load_keys(rows.keys);
@@ -346,6 +350,21 @@ class Loader {
     hold.words->permit_numbers = numbers;
   }
 
+  void load_forced_hold(base::ForcedHoldRow row) {
+    row_ = {"forced hold {1}", {}, row.token.value};
+    const LockRef lock = claims_.find(row.lock);
+    const bool sound =
+        check_id(row.token, last_forced_) &&
+        require(static_cast<size_t>(row.mode) < kModeCount, "has no known mode") &&
+        require(leases_.find_living(row.lease) != nullptr, "names lease {}, which has ended",
+                row.lease.value) &&
+        require(lock != claims_.end(), "names lock \"{}\", which isn't there", row.lock) &&
+        require(claims_.find_hold(lock, row.token) == nullptr, "is still held") &&
+        require(claims_.restore_numbers(lock, row.permit_numbers),
+                "has a permit number that is taken already");
+    if (sound) claims_.add_forced(lock, std::move(row));
+  }
+
   void load_waiter(base::WaiterRow& row, const std::vector<base::HoldRow>& holds) {
     row_ = {"waiter {1}", {}, row.queued.value};
     if (!check_id(row.queued, last_waiter_)) return;
@@ -410,7 +429,7 @@ class Loader {
   ClaimTable& claims_;
   KeyTable& keys_;
   ClientTable& clients_;
-  base::Revision last_client_, last_lease_, last_hold_, last_waiter_, last_key_;
+  base::Revision last_client_, last_lease_, last_hold_, last_forced_, last_waiter_, last_key_;
   std::map<base::AnswerKey, Claim*> last_of_;  // of an operation that waits, its last claim so far
   RowName row_;
   std::optional<std::string> problem_;

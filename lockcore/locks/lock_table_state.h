@@ -62,6 +62,7 @@ struct LockTable::State {
   std::optional<std::string> contradiction() const;
   // Aborts if counts and indexes don't agree with what they count and index.
   void check_indexes() const;
+  void check_forced_holds() const;
   void check_key_indexes() const;
   void check_quotas() const;
 
@@ -137,6 +138,14 @@ struct LockTable::State {
   bool clear_lease(Lease& lease, bool expired, const std::string& note);
   void clear_ended_leases(Applied& out);
 
+  // -- forced_release.cc -------------------------------------------------------------------------
+  Answer force_again(const base::ForcedHoldRow& forced, bool now, const std::string& note);
+  // If the release names a forced hold of its lease, ends the wait and returns the error.
+  Refusal release_forced(const Release& body);
+  void end_forced_waits_of(const Lease& lease);
+  void end_due_forced_waits();
+  void end_forced_wait(const base::ForcedHoldRow& forced);
+
   // -- txn.cc ------------------------------------------------------------------------------------
   bool holds(const Compare& compare) const;
   struct BranchSize;
@@ -189,8 +198,9 @@ struct LockTable::State {
   // The request that this waiter belongs to, in all its locks.
   void grant_waiter(Claim& waiter, Applied& out);
   void grant_request(Claim& first, Granted& granted);
-  // Its conversion, if one waits, has ended.
-  void end_hold(Claim& hold, base::EventType type, const char* cause, const std::string& note = {});
+  // Its conversion, if one waits, has ended. With a `wait_ms`, it becomes a forced hold.
+  void end_hold(Claim& hold, base::EventType type, const char* cause, const std::string& note = {},
+                uint64_t wait_ms = 0);
   // How long it has been held, or has waited, by cell time.
   uint64_t age_ms(const Claim& claim) const { return meta.cell_time_ms - claim.since_cell_ms; }
   void end_conversion_of(Claim& hold, const char* cause, const std::string& why, Applied& out);

@@ -10,6 +10,8 @@ locks_sources = files(
   'dedup.cc',
   'digest.cc',
   'explain.cc',
+  'forced_holds.cc',
+  'forced_release.cc',
   'invariants.cc',
   'key_table.cc',
   'lease_commands.cc',

@@ -61,4 +61,10 @@ Error wait_cancelled(std::string_view why) {
   return {ErrorCode::kCancelled, "the acquire was cancelled: " + std::string(why), {}};
 }
 
+base::Error token_not_held(const std::string& lock, base::Token token) {
+  return {base::ErrorCode::kNotHeld,
+          "token " + std::to_string(token.value) + " doesn't hold lock \"" + lock + "\" now",
+          {{"lock", lock}}};
+}
+
 }  // namespace holdfast::locks

@@ -17,6 +17,7 @@ base::Error exhausted(std::string_view limit, uint64_t value, std::string messag
 base::Error lease_not_found(base::LeaseId lease);
 // The same to whoever had it before; but what it holds is held on.
 base::Error lease_adopted(base::LeaseId lease);
+base::Error token_not_held(const std::string& lock, base::Token token);
 // An administrator has set a capacity below what a request asks for.
 base::Error too_many_permits(std::string_view lock, uint32_t permits, uint32_t capacity);
 base::Error unknown_client(base::ClientId client);

@@ -10,13 +10,19 @@ namespace {
 ModeSet blocked_by_holders(const Lock& lock, const Claim* converting = nullptr) {
   ModeCounts counts = lock.held().modes;
   if (converting != nullptr) counts.remove(converting->mode);
-  return counts.conflicts() | (lock.delay == nullptr ? 0 : lock.delay->blocks);
+  if (lock.lost == nullptr) return counts.conflicts();
+  const ModeSet delayed = lock.lost->delay ? lock.lost->delay->blocks : 0;
+  return counts.conflicts() | delayed | lock.lost->forced.modes.conflicts();
+}
+
+uint64_t lost_permits(const Lock& lock) {
+  if (lock.lost == nullptr) return 0;
+  return (lock.lost->delay ? lock.lost->delay->permits : 0) + lock.lost->forced.permits;
 }
 
 bool permits_left(const Lock& lock, uint32_t permits) {
-  const uint64_t lost = lock.delay == nullptr ? 0 : lock.delay->permits;
   const uint64_t one_too_many = HF_MUTANT(semaphore_admits_too_many) ? 1 : 0;
-  return lock.held().permits + lost + permits <= lock.capacity + one_too_many;
+  return lock.held().permits + lost_permits(lock) + permits <= lock.capacity + one_too_many;
 }
 
 // What the conversions and the waiters ahead of this waiter leave no room for.
@@ -126,7 +132,7 @@ bool grantable(const Lock& lock, base::Mode mode, uint32_t permits) {
 }
 
 bool only_delayed(const Lock& lock, base::Mode mode, uint32_t permits) {
-  if (lock.delay == nullptr || lock.drained) return false;
+  if (lock.lost == nullptr || lock.drained) return false;
   if (lock.counts_permits()) {
     return lock.queue == nullptr && lock.held().permits + permits <= lock.capacity;
   }

@@ -15,6 +15,7 @@
 #include <array>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -59,12 +60,18 @@ struct Held {
   uint64_t permits = 0;
 };
 
+// What the former holders of a lock may still be doing.
+struct Lost {
+  std::optional<Delay> delay;
+  Held forced;  // the sum of the lock's ForcedHolds
+};
+
 struct Lock {
   ClaimsOfLock holders;              // in grant order
   std::unique_ptr<Held> of_several;  // null: at most one holder, whose claim says it all
   base::Revision revision;           // of its last change
   std::unique_ptr<WaitQueue> queue;  // null: nobody waits
-  std::unique_ptr<Delay> delay;      // null: none
+  std::unique_ptr<Lost> lost;        // null: no lock-delay and no forced hold
   uint32_t capacity = 0;
   RowMark mark;
   base::LockKind kind = base::LockKind::kLock;
@@ -75,11 +82,12 @@ struct Lock {
   bool capacity_set = false;  // LockRow::capacity_set
 
   Held held() const;
+  const Delay* delay() const { return lost != nullptr && lost->delay ? &*lost->delay : nullptr; }
   void add_holder(Claim& hold);
   void remove_holder(Claim& hold);
   void set_mode(Claim& hold, base::Mode mode);
 
-  bool unused() const { return holders.empty() && queue == nullptr && delay == nullptr; }
+  bool unused() const { return holders.empty() && queue == nullptr && lost == nullptr; }
   uint32_t claim_count() const { return held().modes.total() + waiter_count(); }
   uint32_t waiter_count() const { return queue == nullptr ? 0 : queue->modes.total(); }
   bool counts_permits() const { return kind == base::LockKind::kSemaphore; }
@@ -163,7 +171,7 @@ inline uint64_t end_of_hold(const Claim& hold) {
 
 // Would a new request be granted now?
 bool grantable(const Lock& lock, base::Mode mode, uint32_t permits);
-// Is it the lock-delay alone that stands in its way?
+// Do only a lock-delay and forced holds stand in its way?
 bool only_delayed(const Lock& lock, base::Mode mode, uint32_t permits);
 // Would this hold be given `mode` now, if it asked?
 bool convertible(const Claim& hold, base::Mode mode);

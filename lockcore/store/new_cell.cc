@@ -95,6 +95,8 @@ base::StateWrite endings_of(const base::StateRows& rows, const NewCell& cell) {
   }
   for (const base::LockRow& row : rows.locks) write.locks.erase.push_back(row.name);
   for (const base::HoldRow& row : rows.holds) write.holds.erase.push_back(row.token);
+  for (const base::ForcedHoldRow& row : rows.forced_holds)
+    write.forced_holds.erase.push_back(row.token);
   for (const base::WaiterRow& row : rows.waiters) write.waiters.erase.push_back(row.queued);
   for (const base::ClientRow& row : rows.clients) {
     if (!HF_MUTANT(clients_outlive_their_cell)) write.clients.erase.push_back(row.id);

@@ -11,11 +11,9 @@
 
 namespace holdfast::store {
 
-inline constexpr FormatVersion kStateVersions[] = {{9, base::kFirstLevel},
-                                                   {10, base::kBoundedWorkLevel},
-                                                   {11, base::kRulesLevel},
-                                                   {12, base::kPermitNumbersLevel},
-                                                   {13, base::kEndNotesLevel}};
+inline constexpr FormatVersion kStateVersions[] = {
+    {9, base::kFirstLevel},          {10, base::kBoundedWorkLevel}, {11, base::kRulesLevel},
+    {12, base::kPermitNumbersLevel}, {13, base::kEndNotesLevel},    {14, base::kForcedWaitLevel}};
 static_assert(kStateVersions[std::size(kStateVersions) - 1].since == base::kFeatureLevel,
               "a new feature level needs a new version: else an older release drops its columns");
 inline constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};

@@ -36,7 +36,8 @@ struct Snapshot {
 void complete_state_tables(Connection& db) {
   complete_tables<StateMeta, base::LeaseRow, base::LockRow, base::HoldRow, base::WaiterRow,
                   base::ClientRow, base::AnswerRow, MemberRow, base::KeyRow, base::SequenceRow,
-                  base::PolicyRow, StoredEvent, EventOwnerRow, base::RuleRow, CellRow>(db);
+                  base::PolicyRow, StoredEvent, EventOwnerRow, base::RuleRow, base::ForcedHoldRow,
+                  CellRow>(db);
 }
 
 }  // namespace
@@ -140,6 +141,7 @@ struct StateDb::Impl {
     load_table(rows.sequences, owners);
     rows.policies = load_policies();
     if (has_table(db_, "rule")) load_table(rows.rules, owners);
+    if (has_table(db_, "forced_hold")) load_table(rows.forced_holds, owners);
     events_.check(meta_);
     check_reach();
     db_.give_way();  // until now nothing else ran
@@ -185,6 +187,8 @@ struct StateDb::Impl {
     return count.step() ? count.number(0) : 0;
   }
 
+  bool has_rows(const char* table) { return has_table(db_, table) && count_rows(table) != 0; }
+
   template <class Row>
   void load_table(std::vector<Row>& rows, OwnerPool& owners) {
     rows.reserve(count_rows(Table<Row>::kName));  // growing costs more than counting
@@ -213,7 +217,8 @@ struct StateDb::Impl {
     const std::vector<base::PolicyRow> policies = load_policies();
     take(policies.size());
     for (const base::PolicyRow& policy : policies) take(&policy);
-    if (has_table(db_, "rule") && count_rows("rule") != 0) read_table<base::RuleRow>(take);
+    if (has_rows("rule")) read_table<base::RuleRow>(take);
+    if (has_rows("forced_hold")) read_table<base::ForcedHoldRow>(take);
   }
 
   std::optional<std::string> verify() {
@@ -251,6 +256,7 @@ struct StateDb::Impl {
     write_table(sequences_, changes.sequences);
     write_table(policies_, changes.policies);
     write_table(rules_, changes.rules);
+    write_table(forced_holds_, changes.forced_holds);
     if (changes.config) put_config(*changes.config);
     level_ = std::max(level_, base::LevelOfRow::of(changes.meta));
     if (changes.events != nullptr) events_.append(*changes.events, meta_);
@@ -382,6 +388,7 @@ struct StateDb::Impl {
   RowWriter<base::SequenceRow> sequences_{db_};
   RowWriter<base::PolicyRow> policies_{db_};
   RowWriter<base::RuleRow> rules_{db_};
+  RowWriter<base::ForcedHoldRow> forced_holds_{db_};
   // The level that the rows written so far need, and that for which the file's version was set.
   base::FeatureLevel level_ = base::kFirstLevel, version_level_ = base::kFirstLevel;
   EventTable events_;

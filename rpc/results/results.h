@@ -95,7 +95,7 @@ struct LockInfo {
   std::vector<Holder> holders;  // in grant order
   std::vector<Waiter> waiters;  // in queue order, conversions first
   uint64_t revision = 0;
-  milliseconds delay_remaining{0};  // how long a lock-delay keeps it closed, by the leader's clock
+  milliseconds delay_remaining{0};  // how long a lock-delay or a forced hold may still block it
   std::string value;                // what an election's leader says of itself
   uint64_t as_of = 0;               // the cell's revision when it was read
   std::string drain;                // why a drain keeps it from being granted; empty: none does
@@ -162,7 +162,7 @@ struct Blocker {
   uint64_t holder = 0;
   std::string mode;
   uint32_t permits = 0;
-  uint64_t token = 0;         // of a holder
+  uint64_t token = 0;         // of a holder; of a delay that waits for a forced hold's program
   uint64_t position = 0;      // of a waiter, from 1
   milliseconds age{0};        // held, or waiting, for so long
   milliseconds remaining{0};  // of a delay; of a holder: until its lease ends if it isn't renewed

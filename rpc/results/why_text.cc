@@ -57,6 +57,11 @@ std::string in_mode(const Blocker& blocker) {
 
 std::string line(const Blocker& blocker) {
   const std::string lock = in_quotes(blocker.lock);
+  if (blocker.kind == "delay" && blocker.token != 0) {
+    return lock + in_mode(blocker) + " was released by force from " + who(blocker) + ", token " +
+           std::to_string(blocker.token) + ": it passes on when that process has stopped, within " +
+           span(blocker.remaining) + " (`lockctl release-force --now` ends the wait)";
+  }
   if (blocker.kind == "delay") {
     return lock + " can't be granted for another " + span(blocker.remaining) +
            ": its last holder was lost and may still be writing (lock-delay)";

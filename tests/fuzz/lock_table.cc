@@ -58,6 +58,7 @@ struct Record {
   Shadow<base::SequenceRow, std::string> sequences{&base::SequenceRow::prefix};
   Shadow<base::PolicyRow, base::PolicyKey> policies{&base::PolicyRow::key};
   Shadow<base::RuleRow, base::RuleKey> rules{&base::RuleRow::key};
+  Shadow<base::ForcedHoldRow, base::Token> forced_holds{&base::ForcedHoldRow::token};
   base::Config config;
 
   base::StateRows add(const base::StateWrite& write) {
@@ -71,10 +72,12 @@ struct Record {
     sequences.apply(write.sequences);
     policies.apply(write.policies);
     rules.apply(write.rules);
+    forced_holds.apply(write.forced_holds);
     if (write.config) config = *write.config;
-    return {write.meta,     leases.rows(),    locks.rows(),    holds.rows(),
-            waiters.rows(), clients.rows(),   answers.rows(),  config,
-            keys.rows(),    sequences.rows(), policies.rows(), rules.rows()};
+    return {write.meta,         leases.rows(),    locks.rows(),    holds.rows(),
+            waiters.rows(),     clients.rows(),   answers.rows(),  config,
+            keys.rows(),        sequences.rows(), policies.rows(), rules.rows(),
+            forced_holds.rows()};
   }
 };
 

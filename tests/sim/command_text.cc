@@ -64,7 +64,7 @@ struct Tell {
     return "says '" + c.value + "' of " + hold_text(c.lock, c.token, c.lease);
   }
   std::string operator()(const locks::ForceRelease& c) {
-    return "forces " + c.lock + " with token " + text(c.token);
+    return "forces " + c.lock + " with token " + text(c.token) + (c.now ? ", now" : "");
   }
   std::string operator()(const locks::AdvanceTime&) { return "time goes on"; }
   std::string operator()(const locks::Reconfigure& c) { return "the members change: " + c.note; }

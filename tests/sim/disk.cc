@@ -54,6 +54,7 @@ base::StateWrite as_write(const base::StateRows& rows) {
   write.sequences.put = rows.sequences;
   write.policies.put = rows.policies;
   write.rules.put = rows.rules;
+  write.forced_holds.put = rows.forced_holds;
   write.config = rows.config;
   return write;
 }
@@ -126,6 +127,8 @@ void StateImage::apply(const base::StateWrite& write) {
   apply_changes(sequences, write.sequences, [](const base::SequenceRow& r) { return r.prefix; });
   apply_changes(policies, write.policies, [](const base::PolicyRow& r) { return r.key; });
   apply_changes(rules, write.rules, [](const base::RuleRow& r) { return r.key; });
+  apply_changes(forced_holds, write.forced_holds,
+                [](const base::ForcedHoldRow& r) { return r.token; });
   if (write.config) config = *write.config;
 }
 
@@ -142,6 +145,7 @@ base::StateRows StateImage::rows() const {
   copy_rows(sequences, out.sequences);
   copy_rows(policies, out.policies);
   copy_rows(rules, out.rules);
+  copy_rows(forced_holds, out.forced_holds);
   out.config = config;
   return out;
 }

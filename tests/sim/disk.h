@@ -37,6 +37,7 @@ struct StateImage {
   std::map<std::string, base::SequenceRow> sequences;
   std::map<base::PolicyKey, base::PolicyRow> policies;
   std::map<base::RuleKey, base::RuleRow> rules;
+  std::map<base::Token, base::ForcedHoldRow> forced_holds;
   base::Config config;
 
   void apply(const base::StateWrite& write);

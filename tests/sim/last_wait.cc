@@ -149,7 +149,8 @@ void LastWait::wait_out_force() {
   const auto ttl_ms = static_cast<uint64_t>(options_.ttl_ms);
   lock_ = "last/forced";
   holder_ = begin_program();
-  acquire(holder_, {.ttl_ms = ttl_ms, .lock_delay_ms = ttl_ms});
+  const bool needs_delay = cluster_.config().level < base::kForcedWaitLevel;
+  acquire(holder_, {.ttl_ms = ttl_ms, .lock_delay_ms = needs_delay ? ttl_ms : 0});
   if (!run_until(is_granted, options_.quiet_ms)) return world_.fail("nobody gets a free lock");
   const base::Token token = token_;
   const auto is_taken = [this, token] {
@@ -191,7 +192,7 @@ void LastWait::wait_out_force() {
   if (random_.chance(0.5)) run_until(is_granted, options_.ttl_ms / 2);
   holder_->stop();
   if (!run_until(is_granted, stall_ms + 2 * options_.ttl_ms + options_.quiet_ms)) {
-    world_.fail("the lock-delay of a forced release never ends");
+    world_.fail("the wait or lock-delay of a forced release never ends");
   }
   run_until([&] { return world_.now() > stall_end; }, stall_ms);
 }

@@ -2,9 +2,9 @@
 // about to end. Just then the leader is cut off, and another one takes over. Whoever leads in the
 // end, time alone must let the program in: no other command comes that would move the cell's clock.
 //
-// Then an admin forces a lock away while disks stall. Its holder has a lock-delay of a TTL, and so
-// must not believe in the lock any more when the waiter gets it (L7). At last a grant is
-// forced away from a program that stands still, and that must not get it when it resumes (G12).
+// Then an admin forces a lock away while disks stall. Its holder must not believe in the lock any
+// more when the waiter gets it (L7); below feature level 7 it needs a lock-delay. At last a grant
+// is forced away from a program that stands still, and that must not get it when it resumes (G12).
 #pragma once
 
 #include <memory>

@@ -84,6 +84,7 @@ NUMBERS[4] = NUMBERS[3] | {
 }
 NUMBERS[5] = NUMBERS[4] | {"kMaxNumberedPermits": "1'024"}
 NUMBERS[6] = NUMBERS[5] | {"kFirstTicket": "uint64_t{1} << 62"}
+NUMBERS[7] = NUMBERS[6]
 
 NOT_REPLICATED = {
     "claim_table.cc kAgeStepMs": "how exact a metric is",

@@ -25,8 +25,8 @@ std::string state_of(const LockInfo& lock) {
     return (is_kept ? "kept by --at-least, " : "held, ") + lock.mode;
   }
   if (lock.delay_remaining.count() == 0) return "free";
-  return "closed for " + format_duration(lock.delay_remaining) +
-         " more (lock-delay): its last holder was lost";
+  return "closed for up to " + format_duration(lock.delay_remaining) +
+         " more (lock-delay or forced release): its last holder was lost";
 }
 
 // A mode, or of a semaphore how many permits.

@@ -24,7 +24,7 @@ std::string blocked_by(const LockInfo& lock, size_t waiter) {
       const Waiter& ahead = lock.waiters[waiter - 1];
       return name_of(ahead.owner, ahead.lease) + " (ahead in the queue)";
     }
-    return lock.delay_remaining.count() > 0 ? "the lock-delay after a lost holder" : "";
+    return lock.delay_remaining.count() > 0 ? "a lost holder (lock-delay or forced release)" : "";
   }
   const Holder& first = lock.holders.front();
   std::string text =

@@ -195,7 +195,7 @@ class LocalCell:
             # Release by force first, because that starts the lock-delay and a close doesn't.
             for hold in self._holds_with_delay(cell, lease):
                 with contextlib.suppress(holdfast.NotHeld):
-                    cell.force_release(hold.lock, hold.token, reason)
+                    cell.force_release(hold.lock, hold.token, reason, now=True)
         self._lockctl("lease", "close", lease, "--reason", reason)
         self._notify_holders(lease)
 

@@ -147,7 +147,7 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
             holders = cell.describe(self._key).holders
             for holder in holders:
                 with contextlib.suppress(holdfast.NotHeld):
-                    cell.force_release(self._key, holder.token, "broken through tooz")
+                    cell.force_release(self._key, holder.token, "broken through tooz", now=True)
         return bool(holders)
 
     def is_still_owner(self) -> bool:

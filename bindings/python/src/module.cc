@@ -127,6 +127,8 @@ PendingPtr close_cell_aside(Cell& cell) {
 }
 
 void define_cell(py::module_& module) {
+  using Force = void (Cell::*)(std::string_view, uint64_t, std::string, bool, Finished);
+  constexpr Force kForceRelease = &Cell::force_release_async;
   const Methods methods{
       {"open_session", entry<open_session>},
       {"check", entry<check_cell_wish>},
@@ -138,7 +140,7 @@ void define_cell(py::module_& module) {
       {"status", entry<started<&Cell::status_async, Cell>>},
       {"whoami", entry<started<&Cell::whoami_async, Cell>>},
       {"verify", entry<started<&Cell::verify_async, Cell, Text, uint64_t>>},
-      {"force_release", entry<started<&Cell::force_release_async, Cell, Text, uint64_t, Text>>},
+      {"force_release", entry<started<kForceRelease, Cell, Text, uint64_t, Text, bool>>},
       {"set_capacity", entry<started<&Cell::set_capacity_async, Cell, Text, uint32_t, Text>>},
       {"reset_capacity", entry<started<&Cell::reset_capacity_async, Cell, Text>>},
       {"close", entry<close_cell>},

@@ -40,7 +40,8 @@ function holders(lock, ttls) {
     value !== "" && element("p", { "data-key": "value" }, "The leader's value: ",
       element("code", {}, text(value))),
     lock.delayRemaining > 0
-      && quiet(`It can't be granted for another ${duration(lock.delayRemaining)} (lock-delay).`),
+      && quiet(`A holder that lost it may still be working, and blocks others for up to ${
+        duration(lock.delayRemaining)} (lock-delay or forced release).`),
     lock.drain !== "" && quiet("It can't be granted while it is drained: ", text(lock.drain)));
 }
 

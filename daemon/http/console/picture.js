@@ -25,7 +25,9 @@ function blockerBox(blocker, isLeader) {
   const [title, note] = {
     holder: [who(blocker), `has ${isLeader ? "led" : "held it"} for ${duration(blocker.ageMs)}`],
     waiter: [who(blocker), "is ahead in the queue"],
-    delay: ["lock-delay", `${duration(blocker.remainingMs)} left`],
+    delay: Number(blocker.token) > 0
+      ? [who(blocker), `released by force, has ${duration(blocker.remainingMs)} to stop`]
+      : ["lock-delay", `${duration(blocker.remainingMs)} left`],
   }[blocker.kind] || [blocker.kind, ""];
   const names = [...new Set(blocker.blockers.map((next) => next.lock))];
   const below = some(names, names.length, "lock",

@@ -17,6 +17,9 @@ function offerFor(name, holder) {
 
 function caution(offer, lock, why) {
   const isOffered = (hold) => hold.token === offer.token;
+  if (why.blockers.some((blocker) => blocker.kind === "delay" && isOffered(blocker))) {
+    return "This hold was released by force. If its process has stopped, add --now to end the wait.";
+  }
   if (!lock.holders.some(isOffered)) return "This hold has ended. The command now has no effect.";
   const [cause] = why.blockers.find(isOffered)?.blockers ?? [];
   return Boolean(cause) && ["This holder waits for ", lockLink(cause.lock), ". Look there first."];
@@ -31,8 +34,7 @@ export function remedyFor(name) {
     return offers.length > 0 && element("section", { "data-key": "remedy" },
       element("h2", {}, isElection(lock) ? "If the leader is stuck" : "If it is stuck"),
       quiet("Terminate the holder's process first. Its lock is then released within its TTL. "
-        + "After a forced release, the holder can continue to write unless the resource checks "
-        + "fencing tokens."),
+        + "A forced release waits until the holder has stopped, for at most one TTL."),
       offers.map((offer) => element("div", { class: "offer" },
         element("p", { class: "warn" }, caution(offer, lock, why)),
         element("p", {}, "To forcibly release the hold of ", text(offer.victim), ":"),

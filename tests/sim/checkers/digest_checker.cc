@@ -34,6 +34,10 @@ auto fields(OneOf<base::KeyRow, base::ClientRow> auto& row) {
   auto& [a, b, c, d, e, f] = row;
   return std::tie(a, b, c, d, e, f);
 }
+auto fields(OneOf<base::ForcedHoldRow> auto& row) {
+  auto& [a, b, c, d, e, f, g, h] = row;
+  return std::tie(a, b, c, d, e, f, g, h);
+}
 auto fields(OneOf<base::Owner> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i] = row;
   return std::tie(a, b, c, d, e, f, g, h, i);
@@ -47,8 +51,8 @@ auto fields(OneOf<base::MetaRow> auto& row) {
   return std::tie(a, b, c, d, e, f, g, h, i, j, k);
 }
 auto fields(OneOf<base::StateRows> auto& row) {
-  auto& [a, b, c, d, e, f, g, h, i, j, k, l] = row;
-  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l);
+  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m);
 }
 auto fields(OneOf<base::HoldRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n] = row;

@@ -193,13 +193,12 @@ void EndingChecker::note_dormancy() {
 // L7 takes time out of cell time, but not out of leases.
 void EndingChecker::follow_cell_time(const node::Node& node, base::Instant now) {
   if (!node.active()) return;
-  bool began_delay = false;
+  bool was_forced = false;
   node.table().visit_events(looked_at_, [&](const base::EventRow& event) {
-    began_delay =
-        event.type == base::EventType::kDelay && std::string_view(event.cause) == "forced";
-    return !began_delay;
+    was_forced = event.type == base::EventType::kForce;
+    return !was_forced;
   });
-  if (!began_delay) return;
+  if (!was_forced) return;
   const base::Duration passed = now - std::exchange(turn_at_, now);
   const uint64_t expected_ms = turn_ms_ + static_cast<uint64_t>(passed.ms_floor());
   note_pause(node.table(), expected_ms);

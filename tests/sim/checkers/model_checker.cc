@@ -66,8 +66,16 @@ uint64_t delay_fingerprint(const base::LockRow& lock) {
   return print.value();
 }
 
-uint64_t leases_fingerprint(const base::StateRows& rows) {
+uint64_t fingerprint_of(const std::vector<base::ForcedHoldRow>& holds) {
   uint64_t sum = 0;
+  for (const base::ForcedHoldRow& hold : holds) {
+    sum += fingerprint_of(std::string_view(locks::SimpleModel::forced_text(hold)));
+  }
+  return sum;
+}
+
+uint64_t leases_fingerprint(const base::StateRows& rows) {
+  uint64_t sum = fingerprint_of(rows.forced_holds);
   for (const base::LeaseRow& lease : rows.leases) sum += fingerprint_of(lease);
   for (const base::LockRow& lock : rows.locks) {
     if (lock.delay_until_ms == 0) continue;
@@ -233,6 +241,7 @@ void ModelChecker::note() {
   for (const auto& [name, key] : model_.keys()) now.keys += fingerprint_of(key);
   for (const auto& [id, lease] : model_.leases()) now.leases += fingerprint_of(lease);
   model_.visit_delays([&now](const base::LockRow& lock) { now.leases += delay_fingerprint(lock); });
+  now.leases += fingerprint_of(model_.forced_holds());
   now.keys_changed = !slots_.empty() && slots_.back().keys != now.keys;
   note_claims(now);
   slots_.push_back(std::move(now));

@@ -96,6 +96,8 @@ void LibraryThread::force() {
   const std::string lock = "force/" + std::to_string(user.random.below(2));
   const base::Token seen = user.holds.newest_token(lock);
   if (!seen) return sleep(user.think(), [this] { work(); });
+  const locks::ForceRelease body{lock, seen, "in the way", "an admin",
+                                 lock == kForcedNow && seen.value % 2 == 0};
   doing_ = "takes away " + lock;
   ++user.operations;
   const client::Ref ref = user.process->expect(
@@ -105,7 +107,7 @@ void LibraryThread::force() {
       },
       Duration::from_ms(user.options.request_timeout_ms));
   user.process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.command(ref, locks::ForceRelease{lock, seen, "in the way", "an admin"}, now, fx);
+    core.command(ref, body, now, fx);
   });
 }
 

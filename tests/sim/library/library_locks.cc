@@ -198,7 +198,10 @@ void LibraryThread::on_acquired(Hold& hold, client::Outcome&& outcome) {
 }
 
 void LibraryThread::begin_belief(const Hold& hold) {
-  if (may_be_forced(hold.lock) && !hold.session->is_shielded) return;
+  // G4: from feature level 7, a forced release waits for the holder, unless it has `now`.
+  const bool is_awaited =
+      user_->options.founding_level() >= base::kForcedWaitLevel && hold.lock != kForcedNow;
+  if (may_be_forced(hold.lock) && !hold.session->is_shielded && !is_awaited) return;
   user_->beliefs.begin_belief(
       user_->client, hold.lock, hold.mode, hold.token,
       [session = hold.session, grant = hold.grant, process = user_->process] {

@@ -39,6 +39,7 @@ struct UserSession {
 };
 
 bool may_be_forced(const std::string& lock);
+constexpr const char* kForcedNow = "force/1";  // the only one that admins also force with `now`
 
 // What all threads of a process share.
 struct LibraryUser {

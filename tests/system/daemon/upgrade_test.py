@@ -62,7 +62,7 @@ def test_up_and_down_and_up_again_under_load(cell):
                 break
             for said in adopt(cell), cell.lockctl("member", "upgrade").stderr:
                 assert "node 3 knows level 1" in said
-        assert levels(cell) == (1, [6, 6, 6])
+        assert levels(cell) == (1, [7, 7, 7])
         assert "lockctl member upgrade" in adopt(cell)
         assert "lockctl member upgrade" in cell.lockctl("status").stdout
         for i in (2, 3, 1):
@@ -73,8 +73,8 @@ def test_up_and_down_and_up_again_under_load(cell):
             install(cell, i, NEWER)
             load.wait_grants(20)
         done = cell.lockctl("member", "upgrade")
-        assert done.returncode == 0 and "feature level 6" in done.stdout, done.stderr
-        assert levels(cell) == (6, [6, 6, 6])
+        assert done.returncode == 0 and "feature level 7" in done.stdout, done.stderr
+        assert levels(cell) == (7, [7, 7, 7])
         assert adopt(cell) == ""
         load.wait_grants(20)
 
@@ -83,7 +83,7 @@ def test_up_and_down_and_up_again_under_load(cell):
         cell.nodes[2].program = OLDER
         cell.start(2)
         assert cell.wait_exit(2) == TOO_OLD
-        assert cell.nodes[2].logged("uses feature level 6, and this holdfastd knows 1")
+        assert cell.nodes[2].logged("uses feature level 7, and this holdfastd knows 1")
         cell.nodes[2].program = NEWER
         cell.start(2)
         load.wait_grants(20)
@@ -102,7 +102,7 @@ def test_an_older_node_that_comes_late_is_refused_and_let_in_when_it_is_upgraded
     wait_for(lambda: cell.lockctl("member", "upgrade").returncode == 0, "the upgrade ends", 20)
     # One that wants to join, and one that was away when the level was raised.
     cell.join(4, OLDER)
-    cell.wait_logged(4, "node 4 knows feature level 1, and the cell uses 6")
+    cell.wait_logged(4, "node 4 knows feature level 1, and the cell uses 7")
     cell.stop(4)
     cell.nodes[4].program = NEWER
     cell.start(4)

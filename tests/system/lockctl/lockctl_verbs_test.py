@@ -272,7 +272,7 @@ def test_a_forced_release_ends_the_hold_that_was_looked_at(shell, lease):
     assert done.returncode == NO and error_of(done)["code"] == "notHeld"
     assert shell.code("-q", *args, "--token", "1") == NO
     done = shell.run(*args, "--token", got["token"])
-    assert (done.returncode, done.stdout, done.stderr) == (DONE, "", "")
+    assert (done.returncode, done.stdout) == (DONE, "") and "passes on" in done.stderr
     assert shell.code("held", "f/lock") == NO
     assert shell.code("release", "f/lock", "--lease", lease, "--token", got["token"]) == LOST
     for missing in (("--token", "1"), ("--reason", "why")):

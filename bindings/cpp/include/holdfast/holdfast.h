@@ -530,8 +530,13 @@ class HOLDFAST_API Cell {
 
   // An admin's act: ends the hold with that token, whoever has it. It is recorded with the reason
   // and with who this process is. not_held: the token doesn't hold the lock (any more).
+  // The hold keeps blocking others until its program releases it, its lease ends, or one TTL has
+  // passed. `now` skips or ends that wait, so the next holder may work beside the old one.
   void force_release(std::string_view name, uint64_t token, std::string reason);
+  void force_release(std::string_view name, uint64_t token, std::string reason, bool now);
   void force_release_async(std::string_view name, uint64_t token, std::string reason,
+                           Finished done);
+  void force_release_async(std::string_view name, uint64_t token, std::string reason, bool now,
                            Finished done);
 
   // Calls back with each log record of this level or a higher one. The text is one line of UTF-8,

@@ -329,16 +329,25 @@ std::optional<Cell::NumberedGrant> Cell::acquire_numbered(std::string_view lease
                        granted.numbers_of(0)};
 }
 
-void Cell::force_release_async(std::string_view name, uint64_t token, std::string reason,
+void Cell::force_release_async(std::string_view name, uint64_t token, std::string reason, bool now,
                                Finished done) {
-  locks::ForceRelease body{std::string(name), {token}, std::move(reason), state_->who()};
+  locks::ForceRelease body{std::string(name), {token}, std::move(reason), state_->who(), now};
   detail::send_command(*state_, std::move(body), std::move(done));
 }
 
-void Cell::force_release(std::string_view name, uint64_t token, std::string reason) {
+void Cell::force_release_async(std::string_view name, uint64_t token, std::string reason,
+                               Finished done) {
+  force_release_async(name, token, std::move(reason), false, std::move(done));
+}
+
+void Cell::force_release(std::string_view name, uint64_t token, std::string reason, bool now) {
   detail::wait_for_finished(*state_, [&](Finished done) {
-    force_release_async(name, token, std::move(reason), std::move(done));
+    force_release_async(name, token, std::move(reason), now, std::move(done));
   });
+}
+
+void Cell::force_release(std::string_view name, uint64_t token, std::string reason) {
+  force_release(name, token, std::move(reason), false);
 }
 
 void Cell::release(std::string_view lease, std::string_view lock, uint64_t token) {

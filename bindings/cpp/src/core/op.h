@@ -47,8 +47,7 @@ struct Opening {      // kOpen, and the kRenew that follows if its answer was la
   bool had_leader = false;        // when the call's timeout last ran out
   locks::LeaseOpened lease = {};  // once the cell has answered
   CallId first = 0;               // the kAcquire that goes ahead with it
-  bool has_lock_delay = false;
-  uint32_t losses = 0;  // as the kRenew was told
+  uint32_t losses = 0;            // as the kRenew was told
 };
 // A kAcquire that is sent behind the kOpen of its lease, before its caller can ask for it. It is
 // sent once, and its answers are ignored: the cell keeps them for the copy that the caller sends

@@ -41,9 +41,8 @@ struct Session {
   base::Duration ride_out;
   base::Duration stop_margin;  // its program stops working this long before the deadline
   bool is_suspended = false;
-  bool may_have_lock_delay = true;  // an adopter doesn't know
-  uint32_t losses = 0;              // the highest HoldCounts::losses of its renewals
-  bool has_loss_handler = false;    // the program has an on_lost callback
+  uint32_t losses = 0;            // the highest HoldCounts::losses of its renewals
+  bool has_loss_handler = false;  // the program has an on_lost callback
   std::string end_note;
   CallId first = 0;  // the acquire that went ahead, until a caller takes it up or it is given up
   base::Instant claim_again_at;

@@ -268,17 +268,19 @@ class Cell(Connection):
                                                           checked_token(token))))
 
     @blocking
-    def force_release(self, name: str, token: int, reason: str) -> Steps[None]:
+    def force_release(self, name: str, token: int, reason: str, *,
+                      now: bool = False) -> Steps[None]:
         """Takes the lock from the holder of `token`. Needs the admin right; records the reason.
 
-        The holder learns of the loss at its next renewal, and may keep writing until then, so use
-        a fence. Raises NotHeld if no current holder has that token.
+        The hold keeps blocking others until its program releases it, its lease ends, or one TTL
+        has passed. `now` skips or ends that wait, so the next holder may work beside the old one.
+        Raises NotHeld if no current holder has that token.
         """
         self._check_process()
         with failures_about(name, token):
             yield from answer(self._native.force_release(as_text("name", name),
                                                          checked_token(token),
-                                                         as_text("reason", reason)))
+                                                         as_text("reason", reason), bool(now)))
 
     @blocking
     def set_capacity(self, name: str, capacity: int, reason: str) -> Steps[None]:

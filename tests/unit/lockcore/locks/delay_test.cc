@@ -119,7 +119,7 @@ TEST_CASE_FIXTURE(DelayTest, "force: ends the hold with that token only, and say
   CHECK(code_of(a.send(ForceRelease{"y", token, "stuck", ""})) == ErrorCode::kNotHeld);
   CHECK(code_of(a.send(ForceRelease{"x", token, "", ""})) == ErrorCode::kInvalidArgument);
   table.take_changes();
-  CHECK(is<Done>(a.send(ForceRelease{"x", token, "stuck", "root@h"})));
+  CHECK(is<Done>(a.send(ForceRelease{"x", token, "stuck", "root@h", true})));
   CHECK(is<Granted>(answer_to(c.id, waits)));
   CHECK(code_of(b.release(lease_b, "x", token)) == ErrorCode::kNotHeld);
   const StateWrite write = table.take_changes();

@@ -87,7 +87,8 @@ class ModelAccess : public ModelState {
     const bool is_held_so = std::ranges::any_of(claims_, [&](const Claim& c) {
       return c.token == body.token.value && c.lock == body.lock && c.lease == body.lease.value;
     });
-    return owns(by, body.lease) && (is_held_so || rules_.may(by, Right::kRead, body.lock));
+    return owns(by, body.lease) && (is_held_so || is_forced(body.lock, body.token, body.lease) ||
+                                    rules_.may(by, Right::kRead, body.lock));
   }
   bool allows(const Who& by, const Convert& body) const {
     return owns(by, body.lease) && uses(by, body.lock);

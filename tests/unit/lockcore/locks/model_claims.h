@@ -31,6 +31,27 @@ class ModelClaims : public ModelModes {
     std::vector<Claim> lost;
   };
 
+  // A hold that was released by force, and still blocks others.
+  struct Forced {
+    Claim hold;
+    uint64_t until, delay_until;
+  };
+
+  // The former holds of this lock that still block others.
+  std::vector<Claim> lost_holds(const std::string& lock) const {
+    std::vector<Claim> lost;
+    if (const auto delay = delays_.find(lock); delay != delays_.end()) lost = delay->second.lost;
+    for (const auto& [token, forced] : forced_) {
+      if (forced.hold.lock == lock) lost.push_back(forced.hold);
+    }
+    return lost;
+  }
+  bool is_forced(const std::string& lock, base::Token token, base::LeaseId lease) const {
+    const auto forced = forced_.find(token.value);
+    return forced != forced_.end() && forced->second.hold.lock == lock &&
+           forced->second.hold.lease == lease.value;
+  }
+
   bool is_drained(const std::string& lock) const {
     return std::any_of(policies_.begin(), policies_.end(), [&](const auto& policy) {
       const base::PolicyKey& key = policy.first;
@@ -64,12 +85,10 @@ class ModelClaims : public ModelModes {
   bool is_blocked(const Claim& claim, size_t place, Counts counts) const {
     if (is_drained(claim.lock)) return true;
     uint64_t permits = claim.permits;
-    if (const auto delay = delays_.find(claim.lock); delay != delays_.end()) {
-      for (const Claim& lost : delay->second.lost) {
-        permits += lost.permits;
-        const bool counts_modes = claim.kind != base::LockKind::kSemaphore;
-        if (counts_modes && !is_compatible(claim.mode, lost.mode)) return true;
-      }
+    for (const Claim& lost : lost_holds(claim.lock)) {
+      permits += lost.permits;
+      const bool counts_modes = claim.kind != base::LockKind::kSemaphore;
+      if (counts_modes && !is_compatible(claim.mode, lost.mode)) return true;
     }
     for (size_t i = 0; i < claims_.size(); ++i) {
       const Claim& other = claims_[i];
@@ -92,19 +111,19 @@ class ModelClaims : public ModelModes {
   // The lowest numbers that no holder of the semaphore has, and no lost one.
   void number_permits(Claim& hold) const {
     if (!has_level_5_ || hold.kind != base::LockKind::kSemaphore || hold.permits > 1024) return;
-    const auto delay = delays_.find(hold.lock);
+    const std::vector<Claim> lost = lost_holds(hold.lock);
     for (uint32_t number = 0; hold.permit_numbers.size() < hold.permits; ++number) {
       const auto has_it = [&](const Claim& c) {
         return c.lock == hold.lock && std::ranges::count(c.permit_numbers, number) != 0;
       };
-      const bool is_lost =
-          delay != delays_.end() && std::ranges::any_of(delay->second.lost, has_it);
+      const bool is_lost = std::ranges::any_of(lost, has_it);
       if (!is_lost && std::ranges::none_of(claims_, has_it)) hold.permit_numbers.push_back(number);
     }
   }
 
   bool has_level_5_ = false;
   std::map<std::string, Delay> delays_;
+  std::map<uint64_t, Forced> forced_;  // by token
   ModelPolicies policies_;
   std::vector<Claim> claims_;  // in the order in which they were made
 };

@@ -130,6 +130,19 @@ class ModelState : public ModelText, public ModelClaims {
                           .delay_permit_numbers = std::move(numbers)});
     }
   }
+  std::vector<base::ForcedHoldRow> forced_holds() const {
+    std::vector<base::ForcedHoldRow> rows;
+    for (const auto& [token, forced] : forced_) {
+      rows.push_back({.token = {token},
+                      .lock = forced.hold.lock,
+                      .lease = {forced.hold.lease},
+                      .permits = static_cast<uint32_t>(forced.hold.permits),
+                      .until_ms = forced.until,
+                      .delay_until_ms = forced.delay_until,
+                      .permit_numbers = forced.hold.permit_numbers});
+    }
+    return rows;
+  }
   const std::map<uint64_t, base::LeaseRow>& leases() const { return leases_; }
   // What it knows of what state.db would hold.
   base::StateRows rows() const {
@@ -154,6 +167,7 @@ class ModelState : public ModelText, public ModelClaims {
       }
     });
     visit_delays([&rows](const base::LockRow& lock) { rows.locks.push_back(lock); });
+    rows.forced_holds = forced_holds();
     for (const auto& [id, lease] : leases_) rows.leases.push_back(lease);
     for (const auto& [name, key] : keys_) rows.keys.push_back(key);
     return rows;

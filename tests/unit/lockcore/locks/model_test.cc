@@ -242,7 +242,7 @@ class Workload {
 
   ForceRelease random_force() {
     const Release hold = random_release();
-    return {hold.lock, hold.token, "must go", ""};
+    return {hold.lock, hold.token, "must go", "", random_.chance(0.3)};
   }
 
   SetHoldValue random_value() {
@@ -257,7 +257,12 @@ class Workload {
 
   // Mostly of what is held, else of what once was.
   Release random_release() {
-    const std::vector<HoldRow> holds = table_.rows().holds;
+    const StateRows rows = table_.rows();
+    if (!rows.forced_holds.empty() && random_.chance(0.2)) {
+      const ForcedHoldRow& forced = rows.forced_holds[random_.below(rows.forced_holds.size())];
+      return {random_.chance(0.8) ? forced.lease : random_lease(), forced.lock, forced.token};
+    }
+    const std::vector<HoldRow>& holds = rows.holds;
     if (holds.empty() || random_.chance(0.1)) {
       return {random_lease(), random_lock(), tokens_[random_.below(tokens_.size())]};
     }

@@ -46,10 +46,17 @@ struct ModelText {
                       number(" for permits", lock.delay_permits) +
                       numbers_text(lock.delay_permit_numbers));
     }
+    for (const base::ForcedHoldRow& hold : rows.forced_holds) lines.push_back(forced_text(hold));
     for (const base::LeaseRow& lease : rows.leases) lines.push_back(lease_text(lease));
     for (const base::KeyRow& key : rows.keys) lines.push_back(key_text(key));
     std::ranges::sort(lines);
     return lines;
+  }
+  static std::string forced_text(const base::ForcedHoldRow& hold) {
+    return hold.lock + number(" forced from", hold.lease.value) +
+           number(" with", hold.token.value) + numbers_text(hold.permit_numbers) +
+           number(", permits", hold.permits) + number(", until", hold.until_ms) +
+           number(", delayed until", hold.delay_until_ms);
   }
   static std::string lease_text(const base::LeaseRow& lease) {
     return number("lease", lease.id.value) + number(" of client", lease.client.value) +

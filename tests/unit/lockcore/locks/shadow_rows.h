@@ -24,6 +24,7 @@ class ShadowRows {
     apply(sequences_, write.sequences, &base::SequenceRow::prefix);
     apply(policies_, write.policies, &base::PolicyRow::key);
     apply(rules_, write.rules, &base::RuleRow::key);
+    apply(forced_holds_, write.forced_holds, &base::ForcedHoldRow::token);
   }
 
   base::StateRows rows() const {
@@ -38,7 +39,8 @@ class ShadowRows {
             values(keys_),
             values(sequences_),
             values(policies_),
-            values(rules_)};
+            values(rules_),
+            values(forced_holds_)};
   }
 
  private:
@@ -70,6 +72,7 @@ class ShadowRows {
   std::map<std::string, base::SequenceRow> sequences_;
   std::map<base::PolicyKey, base::PolicyRow> policies_;
   std::map<base::RuleKey, base::RuleRow> rules_;
+  std::map<base::Token, base::ForcedHoldRow> forced_holds_;
 };
 
 }  // namespace holdfast::locks

@@ -58,6 +58,7 @@ class SimpleModel : public ModelAccess {
     grants_left_ = ends_left_ = batch.level.value < 3 ? SIZE_MAX : ends;
     least_ends_ = ends / 128;
     counts_losses_ = batch.level.value >= 3;
+    force_waits_ = batch.level.value >= 7;
     reach(batch.level);
     pass(batch.cell_time_ms);
   }
@@ -68,6 +69,11 @@ class SimpleModel : public ModelAccess {
     for (auto& [id, lease] : leases_) {
       if (lease.ended != 0 && lease.kept_until_ms <= now_) lease.kept_until_ms = 0;
     }
+    std::set<std::pair<uint64_t, uint64_t>> due;
+    for (const auto& [token, forced] : forced_) {
+      if (forced.until <= now_) due.emplace(forced.until, token);
+    }
+    for (const auto& [until, token] : due) end_forced_wait(token);
     std::vector<std::pair<uint64_t, std::string>> over;
     for (const auto& [lock, delay] : delays_) {
       if (delay.until <= now_) over.emplace_back(delay.until, lock);
@@ -307,8 +313,7 @@ class SimpleModel : public ModelAccess {
     std::vector<Claim> wanted;
     bool free = true;
     for (const LockRequest& request : body.locks) {
-      if (const auto delay = delays_.find(request.name); delay != delays_.end()) {
-        const Claim& lost = delay->second.lost.front();
+      for (const Claim& lost : lost_holds(request.name)) {
         if (lost.kind != request.kind || lost.capacity != request.capacity) {
           return "error invalidArgument";
         }
@@ -434,14 +439,30 @@ class SimpleModel : public ModelAccess {
     note(EventType::kValue, hold, value);
   }
   std::string execute(const OpId&, const ForceRelease& body) {
+    const auto forced = forced_.find(body.token.value);
+    if (forced != forced_.end() && forced->second.hold.lock == body.lock && body.now) {
+      note(EventType::kDelay, body.lock, forced->second.hold.lease, body.token.value);
+      end_forced_wait(body.token.value);
+      return number("done", revision_);
+    }
     const auto hold = std::find_if(claims_.begin(), claims_.end(), [&](const Claim& c) {
       return c.token == body.token.value && c.token != 0 && c.lock == body.lock;
     });
     if (hold == claims_.end()) return "error notHeld";
-    leases_.at(hold->lease).losses += counts_losses_;
+    base::LeaseRow& lease = leases_.at(hold->lease);
+    lease.losses += counts_losses_;
+    if (force_waits_ && !body.now && lease.ended == 0) {
+      const uint64_t delay_until = lease.lock_delay_ms == 0 ? 0 : now_ + lease.lock_delay_ms;
+      forced_[body.token.value] = {*hold, now_ + lease.ttl_ms, delay_until};
+    }
     end_conversion_of(body.token.value);
     drop_claims([&](const Claim& c) { return c.token == body.token.value; }, EventType::kForce);
     return number("done", revision_);
+  }
+  void end_forced_wait(uint64_t token) {
+    const Forced forced = forced_.extract(token).mapped();
+    if (forced.delay_until > now_) join_delay(forced.hold, forced.delay_until);
+    free_up(forced.hold.lock);
   }
   std::string execute(const OpId& by, const Txn& body) {
     bool holds_all = true;
@@ -536,6 +557,9 @@ class SimpleModel : public ModelAccess {
     if (const auto delay = delays_.find(body.lock); delay != delays_.end()) {
       for (Claim& lost : delay->second.lost) concerned.push_back(&lost);
     }
+    for (auto& [token, forced] : forced_) {
+      if (forced.hold.lock == body.lock) concerned.push_back(&forced.hold);
+    }
     if (!concerned.empty() && concerned[0]->kind != base::LockKind::kSemaphore) {
       return "error invalidArgument";
     }
@@ -602,8 +626,10 @@ class SimpleModel : public ModelAccess {
     for (const Claim& claim : wanted) {
       if (!is_blocked(claim, claims_.size())) continue;
       const auto delays = std::exchange(delays_, {});
+      const auto forced = std::exchange(forced_, {});
       const bool only_delayed = !is_blocked(claim, claims_.size());
       delays_ = delays;
+      forced_ = forced;
       return only_delayed ? "error lockDelay" : "error wouldBlock";
     }
     return "";
@@ -618,6 +644,7 @@ class SimpleModel : public ModelAccess {
   }
   std::string execute(const OpId& op, const Release& body) {
     if (!is_there(op, body.lease)) return "error leaseNotFound";
+    if (is_forced(body.lock, body.token, body.lease)) end_forced_wait(body.token.value);
     if (find_hold(body.lease, body.lock, body.token) == nullptr) return "error notHeld";
     base::LeaseRow& lease = leases_.at(body.lease.value);
     lease.losses += counts_losses_ && op.client != lease.client;
@@ -675,8 +702,12 @@ class SimpleModel : public ModelAccess {
   // What a lost holder may still do, nobody else may, for a while. It is a change of its own.
   void delay(const Claim& lost) {
     note(EventType::kDelay, lost);
+    if (!forced_.contains(lost.token))
+      join_delay(lost, now_ + leases_.at(lost.lease).lock_delay_ms);
+  }
+  void join_delay(const Claim& lost, uint64_t until) {
     Delay& delay = delays_[lost.lock];
-    delay.until = std::max(delay.until, now_ + leases_.at(lost.lease).lock_delay_ms);
+    delay.until = std::max(delay.until, until);
     delay.lost.push_back(lost);
   }
   void drop_wait(uint64_t client, uint64_t number) {
@@ -692,6 +723,9 @@ class SimpleModel : public ModelAccess {
     for (uint64_t lease : ending) {
       base::LeaseRow& row = leases_.at(lease);
       row.ended = lost ? 2 : 1;
+      for (const auto& [token, forced] : std::map(forced_)) {
+        if (forced.hold.lease == lease) end_forced_wait(token);
+      }
       ends_left_ = std::max(ends_left_, least_ends_);
       const bool holds = std::ranges::find(claims_, lease, &Claim::lease) != claims_.end();
       const bool may_keep = !has_level_5_ || !has_forbidden(row.id);
@@ -855,6 +889,7 @@ class SimpleModel : public ModelAccess {
     if (asks == Who{}) return false;
     const std::vector<Claim> before = claims_;
     const auto delays = std::exchange(delays_, {});  // they end by themselves
+    const auto forced = std::exchange(forced_, {});
     const auto policies = std::exchange(policies_, {});
     claims_.insert(claims_.end(), wanted.begin(), wanted.end());
     std::set<Who> stuck;
@@ -878,6 +913,7 @@ class SimpleModel : public ModelAccess {
     const bool is_in_cycle = stuck.contains(asks) && waits_for_itself(asks, stuck, who);
     claims_ = before;
     delays_ = delays;
+    forced_ = forced;
     policies_ = policies;
     return is_in_cycle;
   }
@@ -888,7 +924,7 @@ class SimpleModel : public ModelAccess {
 
   size_t ends_left_ = SIZE_MAX, least_ends_ = 0, grants_left_ = SIZE_MAX;
   std::set<std::string> backlogs_;  // locks
-  bool counts_losses_ = false;
+  bool counts_losses_ = false, force_waits_ = false;
   std::vector<std::string> freed_;  // locks that are still to be served
 };
 

@@ -139,7 +139,7 @@ TEST_CASE("cell time: a lock-delay counts from when a leader has applied the for
   const auto lease = std::get<locks::LeaseOpened>(bench.run(first, make(client, 1, open))).lease;
   const auto granted = bench.run(first, make(client, 2, acquire(lease, "a")));
   const base::Token token = std::get<locks::Granted>(granted).tokens.at(0);
-  const locks::Command force = make(client, 3, locks::ForceRelease{"a", token, "stuck", ""});
+  const locks::Command force = make(client, 3, locks::ForceRelease{"a", token, "stuck", "", true});
   const auto table = [&]() -> const locks::LockTable& {
     return bench.node(bench.active().value_or(first)).table();
   };

@@ -559,7 +559,7 @@ Delayed begin_lock_delay(Bench& bench, uint32_t leader) {
   const auto lease = bench.open_lease(leader, client, 2, 60'000);
   const auto granted = bench.run(leader, make(client, 3, acquire(lost, "a")));
   const base::Token token = std::get<locks::Granted>(granted).tokens.at(0);
-  bench.run(leader, make(client, 4, locks::ForceRelease{"a", token, "lost", ""}));
+  bench.run(leader, make(client, 4, locks::ForceRelease{"a", token, "lost", "", true}));
   return {lease, bench.command(leader, make(client, 5, acquire(lease, "a")))};
 }
 

@@ -24,11 +24,9 @@ struct Release {
   int state_format;
   size_t holds = 3;
 };
-constexpr Release kReleases[] = {{"log4-state9", 4, 9},
-                                 {"log4-state10", 4, 10},
-                                 {"log4-state11", 4, 11},
-                                 {"log4-state12", 4, 12},
-                                 {"log4-state13", 4, 13, 4}};
+constexpr Release kReleases[] = {{"log4-state9", 4, 9},      {"log4-state10", 4, 10},
+                                 {"log4-state11", 4, 11},    {"log4-state12", 4, 12},
+                                 {"log4-state13", 4, 13, 4}, {"log4-state14", 4, 14, 4}};
 
 void unpack(const std::string& archive, const std::string& dir) {
   std::filesystem::create_directories(dir);
@@ -125,6 +123,7 @@ TEST_CASE(
       CHECK(opened.log.promised);
       CHECK(opened.rows.holds.size() == release.holds);
       CHECK(opened.rows.waiters.size() == 1);
+      CHECK(opened.rows.forced_holds.size() == (release.state_format >= 14 ? 1 : 0));
       const auto has_note = [](const base::LeaseRow& lease) {
         return std::string_view(lease.end_note) == "exit status 0";
       };

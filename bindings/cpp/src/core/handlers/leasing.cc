@@ -63,7 +63,6 @@ void hand_out(CoreState& s, Op& op, base::Instant since, Effects& fx) {
   } else if (opening.keep) {
     Session& session = s.sessions.add(lease, since, opening.renew_by_hand, s.now);
     session.ride_out = opening.ride_out;
-    session.may_have_lock_delay = opening.has_lock_delay;
     session.losses = opening.losses;
     pass_on_first(s, opening, session);
     s.conclude(op, session.opened(lease), fx);
@@ -86,7 +85,6 @@ Op& open(CoreState& s, Ref ref, OpenCall call) {
   const bool ends = call.wait && call.wait->ns < base::kNever.ns - s.now.ns;
   op.context = Opening{call.keep, call.renew_by_hand, call.ride_out,
                        ends ? s.now + *call.wait : base::kNever};
-  op.find<Opening>()->has_lock_delay = call.lock_delay_ms != 0;
   return op;
 }
 

@@ -49,10 +49,9 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   if (was_suspended && !s.holds.all_stand(session.id, counts) && !HF_MUTANT(resumed_unchecked)) {
     return check();
   }
-  // L7: if a hold was released by force, its lock-delay is already running, so its deadline must
-  // not be extended. The renewal therefore counts only after the holds have been checked.
-  if (!was_suspended && session.may_have_lock_delay && !open.doubts.empty() &&
-      !HF_MUTANT(doubted_hold_renewed)) {
+  // L7: if a hold was released by force, its wait is already running, so its deadline must not be
+  // extended. The renewal therefore counts only after the holds have been checked.
+  if (!was_suspended && !open.doubts.empty() && !HF_MUTANT(doubted_hold_renewed)) {
     open.renewal = sent;
     return check();
   }
