@@ -41,9 +41,8 @@ func (c *Client) Campaign(ctx context.Context, name, value string, opts ...Optio
 	return c.acquire(ctx, o, true)
 }
 
-// Leader returns the current leader of name, or nil if there is none. If the name is held as a lock
-// or a semaphore, its first holder counts as the leader. The leader may change at any time, so only
-// a [Grant] allows a write.
+// Leader returns the current leader of name, or nil if there is none. A lock or a semaphore has no
+// leader. The leader may change at any time, so only a [Grant] allows a write.
 //
 // Leader opens no session, and reads only from the client's own cell. It returns [ErrUnavailable]
 // if that cell doesn't respond for 30 s, or if a new client's endpoints lead to two cells.
@@ -65,7 +64,7 @@ func (c *Client) Leader(ctx context.Context, name string) (*Leader, error) {
 }
 
 func (a *answer) leader() *Leader {
-	if len(a.Holders) == 0 {
+	if a.Kind != electionKind || len(a.Holders) == 0 {
 		return nil
 	}
 	h := a.Holders[0]

@@ -122,7 +122,7 @@ func (o *observer) report(ctx context.Context) error {
 	asked.check = func(got *answer) error {
 		// Reject an older term. Reads are linearizable, but a response without the Holdfast-Cell
 		// header may come from a restored copy of the cell.
-		if got.Kind == electionKind && len(got.Holders) > 0 && got.Holders[0].Token < newestTerm {
+		if leader := got.leader(); leader != nil && leader.Token < newestTerm {
 			return errors.New("the response is stale: it shows an earlier leader")
 		}
 		return checkLock(got)

@@ -20,9 +20,9 @@ const MAX_EVENTS = 16; // events only trigger a read of the lock, and may carry 
  */
 
 /** @param {Answer} lock */
-function leaderOf({ error, holders = [], value, valueBase64 }) {
+function leaderOf({ error, kind, holders = [], value, valueBase64 }) {
   if (error) throw error;
-  if (holders.length === 0) return null;
+  if (kind !== "election" || holders.length === 0) return null;
   const { token, owner } = holderOf(holders[0]);
   const valueBytes = valueBase64 ? Buffer.from(valueBase64, "base64") : Buffer.from(value || "");
   return { value: valueBytes.toString(), valueBytes, token, owner };

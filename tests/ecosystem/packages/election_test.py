@@ -133,9 +133,19 @@ def test_what_does_not_fit_an_election_fails(start, cell, api, name):
     assert not holders(api, name)
     for call in client.call("leader", name=""), client.observe(""), client.campaign("", "a"):
         assert call.reply(20).kind == "failed"
-    plain = client.hold(name)
+    client.hold(name)
     assert client.campaign(name, "a").reply(20).kind == "failed"
-    assert client.leader(name)[:2] == (plain.token, b"")  # as the other clients report it
+
+
+@pytest.mark.parametrize("options", [{}, {"shared": 1}, {"capacity": 2}], ids=str)
+def test_only_an_election_has_a_leader(start, cell, name, options):
+    client = start(cell.endpoints)
+    grant = client.hold(name, **options)
+    observation = client.observe(name)
+    assert client.leader(name) is None and observation.next() is None
+    grant.release().ok()
+    term = client.campaign(name, "a")
+    assert observation.next()[:2] == (term.token, b"a")
 
 
 # -- Observe ---------------------------------------------------------------------------------------

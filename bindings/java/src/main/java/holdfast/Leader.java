@@ -15,8 +15,10 @@ public final class Leader {
     this.holder = holder;
   }
 
-  /** As in the other clients, the first holder of an ordinary lock counts as its leader. */
   static Optional<Leader> of(Answer lock) {
+    if (!lock.text("kind").equals("election")) {
+      return Optional.empty();
+    }
     String encoded = lock.text("valueBase64");
     byte[] value = encoded.isEmpty()
         ? lock.text("value").getBytes(StandardCharsets.UTF_8) : Base64.getDecoder().decode(encoded);

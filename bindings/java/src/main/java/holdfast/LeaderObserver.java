@@ -117,11 +117,8 @@ public final class LeaderObserver implements AutoCloseable {
     reads.sleep(Pace.jitter(ObserverReads.POLL_EVERY_MS));
   }
 
-  /**
-   * Returns the token of an election's leader, or else 0. Other kinds of lock have no terms: the
-   * token of a shared lock's first holder may decrease.
-   */
+  /** Returns the token of an election's leader, or else 0. */
   private static long termOf(Answer lock) {
-    return lock.text("kind").equals("election") ? Leader.of(lock).map(Leader::token).orElse(0L) : 0;
+    return Leader.of(lock).map(Leader::token).orElse(0L);
   }
 }
