@@ -35,7 +35,7 @@ class Scope {
 
 /** @typedef {Scope | AbortSignal | undefined} Parent A scope, or the program's optional signal. */
 
-/** @type {WeakMap<AbortSignal, Set<() => void>>} */
+/** @type {WeakMap<AbortSignal, {all: Set<() => void>, callAll: () => void}>} */
 const listeners = new WeakMap();
 
 /**
@@ -46,23 +46,36 @@ const listeners = new WeakMap();
 function startListening(signal) {
   /** @type {Set<() => void>} */
   const all = new Set();
-  listeners.set(signal, all);
-  signal.addEventListener("abort", () => all.forEach((each) => each()), { once: true });
-  return all;
+  const shared = { all, callAll: () => all.forEach((each) => each()) };
+  signal.addEventListener("abort", shared.callAll, { once: true });
+  listeners.set(signal, shared);
+  return shared;
 }
 
 /**
- * Shares one event listener per signal, because Node warns if a signal has more than ten.
+ * Shares one event listener per signal, because Node warns if a signal has more than ten. That
+ * listener is removed with its last user, because Node retains a signal from AbortSignal.any() or
+ * AbortSignal.timeout() while it has one.
  * @param {Scope | AbortSignal} signal
  * @param {() => void} listener
  * @returns {() => void} removes the listener
  */
 function onAbort(signal, listener) {
-  const all = signal instanceof Scope
-    ? signal.listeners : listeners.get(signal) || startListening(signal);
-  if (signal.aborted) listener();
-  else all.add(listener);
-  return () => all.delete(listener);
+  if (signal.aborted) {
+    listener();
+    return () => {};
+  }
+  if (signal instanceof Scope) {
+    signal.listeners.add(listener);
+    return () => signal.listeners.delete(listener);
+  }
+  const { all, callAll } = listeners.get(signal) || startListening(signal);
+  all.add(listener);
+  return () => {
+    if (!all.delete(listener) || all.size > 0) return;
+    listeners.delete(signal);
+    signal.removeEventListener("abort", callAll);
+  };
 }
 
 /**

@@ -162,7 +162,7 @@ def test_lead_retains_no_term_through_a_long_lived_signal(run):
         }
         require("node:vm").runInNewContext("gc")();
         assert(terms.length === 20 && terms.filter((term) => term.deref()).length < 10);
-        assert(require("node:events").getEventListeners(signal, "abort").length <= 1);""")
+        assert(require("node:events").getEventListeners(signal, "abort").length === 0);""")
 
 
 def test_lead_takes_a_wrapped_client_and_reports_any_thrown_value(run):

@@ -384,6 +384,44 @@ def test_a_batch_that_all_callers_have_left_lets_the_process_exit(run):
         process.on("exit", () => { if (batch.destroyed) process.exitCode = 1; });""")
 
 
+def test_no_listener_outlives_its_call(run):
+    """Node retains a signal from AbortSignal.any() for as long as it has a listener."""
+    run("""const { keys, lead, publish, register } = require("holdfast");
+        const { getEventListeners } = require("node:events");
+        const client = connect({ endpoints: CELL, logger() {} });
+        const held = await client.lock("listeners/held", { ttlMs: 600000 });
+        const controller = new AbortController(), { signal } = controller, options = { signal };
+        const count = (of) => getEventListeners(of, "abort").length;
+        const calls = [
+          () => client.withLock("listeners/lock", options, () => {}),
+          () => client.tryLock("listeners/held", options),
+          () => assert.rejects(client.lock("listeners/held", { signal, timeoutMs: 1 })),
+          () => client.describe("listeners/lock", options),
+          () => client.leader("listeners/lock", options),
+          () => client.observe("listeners/lock", options).next(),
+          () => keys(client).get("listeners/key", options),
+          () => keys(client).list("listeners/", options),
+          () => keys(client).observe("listeners/", options).next(),
+          () => keys(client).put("listeners/key", "", options),
+          () => keys(held).put("listeners/key", "", options),
+          () => publish(held, "listeners/published", "", options),
+          () => lead(client, "listeners/led", "", options, () => {}),
+          () => register(client, "listeners/registered", "", options, () => {}),
+        ];
+        for (const call of calls) {
+          await call();
+          assert.equal(count(signal) + count(held.signal), 0, String(call));
+        }
+        const waiting = client.lock("listeners/held", options);
+        await Promise.all(calls.map((call) => call()));
+        assert.equal(count(signal), 1);
+        controller.abort();
+        await assert.rejects(waiting, { name: "AbortError" });
+        const aborted = AbortSignal.abort();
+        await assert.rejects(client.describe("listeners/lock", { signal: aborted }));
+        assert.equal(count(signal) + count(aborted), 0);""")
+
+
 def test_a_signal_without_a_reason_cancels_with_an_abort_error(run):
     """The polyfills for older versions of Node have such signals."""
     run("""const signal = Object.assign(new EventTarget(), { aborted: true });
