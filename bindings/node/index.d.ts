@@ -149,7 +149,10 @@ export interface Client extends Disposal {
   lock(name: string, options?: LockOptions): Promise<Grant>;
   /** Resolves to null if the lock is held. With `timeoutMs`, it first waits for that long. */
   tryLock(name: string, options?: LockOptions): Promise<Grant | null>;
-  /** Runs `work` under the lock. Rejects if the lock was lost before `work` ended. */
+  /**
+   * Runs `work` under the lock, and keeps the process alive meanwhile. Rejects if the lock was lost
+   * before `work` ended.
+   */
   withLock<T>(name: string, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
   withLock<T>(
     name: string, options: LockOptions, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;

@@ -9,6 +9,7 @@ const { makeDisposable } = require("./dispose.js");
 const { leader, observe } = require("./election.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
 const { Grant, releaseAfterWork } = require("./grant.js");
+const { keepingAlive } = require("./keep_alive.js");
 const { quoted } = require("./message.js");
 const {
   checkOptions, readCampaignOptions, readConfig, readLockOptions, readSignal,
@@ -73,7 +74,7 @@ class Client {
     if (typeof work !== "function") throw invalid("withLock needs a function to run");
     const grant = await this._lockOrThrow(name, readLockOptions(name, options, Infinity));
     try {
-      return await work(grant);
+      return await keepingAlive(async () => work(grant));
     } finally {
       await releaseAfterWork(grant);
     }

@@ -5,12 +5,12 @@ const { inspect } = require("node:util");
 const { onAbort, sleep } = require("./abort.js");
 const { Client } = require("./client.js");
 const { hasCode, invalid } = require("./errors.js");
+const { keepingAlive } = require("./keep_alive.js");
 const { Log } = require("./log.js");
 const { printable } = require("./message.js");
 const { readCampaignOptions } = require("./options.js");
 
 const PAUSE_MS = 1000;
-const KEEP_ALIVE_MS = 3600000;
 const HAS_ENDED = "lead() has ended, and won't campaign again";
 
 /**
@@ -111,10 +111,7 @@ async function serveTerms(client, name, value, options, work, warn, retriedCodes
     throw invalid("lead() doesn't accept the option timeoutMs: abort its signal to stop it");
   }
   const closing = client instanceof Client ? client._closing : undefined;
-
-  // Renewals don't keep the process alive, and neither does work that only waits for its signal.
-  const keepAlive = setInterval(() => {}, KEEP_ALIVE_MS);
-  try {
+  return keepingAlive(async () => {
     while (!isAborted(stop)) {
       const grant = await client.campaign(name, value, options).catch((error) => {
         if (isAborted(stop)) return;
@@ -129,9 +126,7 @@ async function serveTerms(client, name, value, options, work, warn, retriedCodes
       await sleep(PAUSE_MS, [stop, closing]); // the next campaign reports a closure
     }
     return null;
-  } finally {
-    clearInterval(keepAlive);
-  }
+  });
 }
 
 /** @param {AbortSignal | undefined} signal */

@@ -384,6 +384,14 @@ def test_a_batch_that_all_callers_have_left_lets_the_process_exit(run):
         process.on("exit", () => { if (batch.destroyed) process.exitCode = 1; });""")
 
 
+def test_with_lock_keeps_the_process_alive_only_until_it_settles(run):
+    run("""const client = connect(CELL), { once } = require("node:events");
+        const lost = client.withLock("alive", { maxHoldMs: 1000 },
+          ({ signal }) => signal.aborted || once(signal, "abort"));
+        await assert.rejects(lost, { code: "leaseLost" });
+        await assert.rejects(client.withLock("alive", () => assert.fail("planted")), /planted/);""")
+
+
 def test_no_listener_outlives_its_call(run):
     """Node retains a signal from AbortSignal.any() for as long as it has a listener."""
     run("""const { keys, lead, publish, register } = require("holdfast");
