@@ -177,7 +177,7 @@ func (p *player) lock(ctx context.Context, name string, ttl time.Duration) {
 	}
 	p.grants.Store(name, g)
 	<-g.Context().Done()
-	if _, isUnreleased := p.grants.LoadAndDelete(name); isUnreleased {
+	if _, isUnreleased := p.grants.Load(name); isUnreleased {
 		p.report("lose", fields{"name": name})
 	}
 }

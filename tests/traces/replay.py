@@ -15,7 +15,8 @@ DEFAULT_TTL_MS = 60_000
 ELECTION = "election"
 WAITS_MS = {"open": 0, "acquire": 100, "release": 0, "renew": 0, "poll": 5000, "read": 0}
 STATUSES = {"unavailable": 503, "unauthenticated": 403, "permissionDenied": 403, "notFound": 404,
-            "leaseNotFound": 410, "unknownHost": 421, "queued": 423, "resourceExhausted": 429}
+            "notHeld": 409, "leaseNotFound": 410, "unknownHost": 421, "queued": 423,
+            "resourceExhausted": 429}
 # Results of one change in a batch that are neither a success nor an error.
 MALFORMED = {"emptyBody": {"status": 200, "body": {}}, "textBody": {"status": 200, "body": "text"},
              "empty": {}, "null": None}
@@ -182,6 +183,9 @@ class Replay:
         self._tell("respond", id=attempt.id, status=status, cell=cell_id,
                    leader=address_of(leader) if leader else "",
                    body=json.dumps(body) if isinstance(body, dict) else body)
+
+    def on_force(self, session):
+        self._holds[session] = []
 
     def on_close(self):
         self._tell("close")
