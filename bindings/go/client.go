@@ -24,7 +24,8 @@ const (
 // session, so two goroutines exclude each other just as two machines do.
 type Client struct {
 	cell    *cell
-	ctx     context.Context // cancelled when Close begins
+	leaders *leaders
+	ctx     context.Context // cancelled when Close has shut down the leaders
 	cancel  context.CancelFunc
 	pending sync.WaitGroup // counts acquires in progress, and sessions that aren't deleted yet
 
@@ -32,7 +33,7 @@ type Client struct {
 
 	mutex sync.Mutex
 	idle  map[terms][]*Session // the most recently used one is last
-	held  map[*Session]bool
+	held  map[*Session]*Grant
 	calls list.List // the context.CancelFunc of each call in progress, for Close
 
 	withdrawal chan struct{} // closed when the latest withdrawal finishes; nil before the first
@@ -44,7 +45,8 @@ func Connect(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cell: cell, idle: map[terms][]*Session{}, held: map[*Session]bool{},
+	c := &Client{cell: cell, leaders: newLeaders(),
+		idle: map[terms][]*Session{}, held: map[*Session]*Grant{},
 		writes: make(chan struct{}, maxWrites), largeWrites: make(chan struct{}, maxLargeWrites)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
@@ -61,17 +63,27 @@ func (c *Client) TryLock(ctx context.Context, name string, opts ...Option) (*Gra
 	return c.lock(ctx, name, false, opts)
 }
 
-// Close cancels all waits and observers, and releases all locks. It waits up to 10 s for the cell.
-// Any sessions that are still open then expire.
+// Close first cancels all campaigns, shuts down [Client.Lead] and [Client.Register], and waits up
+// to 10 s for them, during which other calls still work. If their work is still running then, as it
+// is if it has called Close itself, its lease is left to expire.
+//
+// Close then cancels all waits and observers, and releases all other locks. It waits up to 10 s for
+// the cell. Any sessions that are still open then expire.
 func (c *Client) Close() error {
+	c.leaders.shutDown()
 	c.mutex.Lock()
 	c.cancel()
 	for call := c.calls.Front(); call != nil; call = call.Next() {
 		call.Value.(context.CancelFunc)()
 	}
-	for s := range c.held {
+	for s, g := range c.held {
 		s.lease.end(because(ErrLost, ErrClosed))
-		c.discard(s, false)
+		if g.isWorking.Load() {
+			c.cell.log.electionLine(g.holds[0].Lock, leftToExpire)
+			c.pending.Done()
+		} else {
+			c.discard(s, false)
+		}
 	}
 	for _, sessions := range c.idle {
 		for _, s := range sessions {
@@ -166,8 +178,8 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if err == nil && c.ctx.Err() == nil {
-		c.held[s] = true
-		return newGrant(ctx, c, s, granted, o.maxHold), nil
+		c.held[s] = newGrant(ctx, c, s, granted, o.maxHold)
+		return c.held[s], nil
 	}
 	s.lease.setHeld(granted, false)
 	c.discard(s, true)
@@ -292,7 +304,7 @@ func (c *Client) takeIdle(t terms, i int) *Session {
 func (c *Client) takeHeld(s *Session) bool {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	found := c.held[s]
+	_, found := c.held[s]
 	delete(c.held, s)
 	return found
 }

@@ -38,7 +38,23 @@ func (c *Client) Campaign(ctx context.Context, name, value string, opts ...Optio
 	if !utf8.ValidString(value) { // a JSON string would replace the invalid bytes
 		o.value = fields{"base64": []byte(value)}
 	}
-	return c.acquire(ctx, o, true)
+	if c.leaders.isClosing() {
+		return nil, ErrClosed
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-c.leaders.closing.Done():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	g, err := c.acquire(ctx, o, true)
+	if err != nil && c.leaders.isClosing() {
+		return nil, ErrClosed
+	}
+	return g, err
 }
 
 // Leader returns the current leader of name, or nil if there is none. A lock or a semaphore has no

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -19,6 +20,9 @@ var (
 	// ErrClosed means that the client or the session is closed.
 	ErrClosed = errors.New("holdfast: the client or session is closed")
 )
+
+// errRequestTimeout matches a context.DeadlineExceeded that expired while the cell didn't respond.
+var errRequestTimeout = errors.New("a request timed out")
 
 // Error reports a rejected request. Code is an error code of the HTTP API, and Message is the text
 // that the node sent. The Error method returns one printable line.
@@ -51,8 +55,14 @@ func (e *causedError) Error() string {
 	return withCause(e.kind.Error(), e.cause)
 }
 
-func (e *causedError) Is(target error) bool { return errors.Is(e.kind, target) }
-func (e *causedError) Unwrap() error        { return e.cause }
+func (e *causedError) Is(target error) bool {
+	if target == errRequestTimeout {
+		return e.kind == context.DeadlineExceeded
+	}
+	return errors.Is(e.kind, target)
+}
+
+func (e *causedError) Unwrap() error { return e.cause }
 
 // lostLockError is an [ErrLost] that names the lock.
 type lostLockError struct {

@@ -24,6 +24,7 @@ type Grant struct {
 	release    sync.Once
 	released   error
 	isReleased atomic.Bool // Release was called before any loss
+	isWorking  atomic.Bool // Lead is running its work under this grant
 }
 
 func newGrant(

@@ -12,6 +12,8 @@ import (
 const (
 	pauseBetweenCampaigns = time.Second
 	leadHasEnded          = "Lead has ended, and won't campaign again"
+	leftToExpire          = "the client is closed, but the work has not returned, so its lease is " +
+		"left to expire"
 )
 
 // Lead campaigns as [Client.Campaign] does, calls work while the caller leads, and resigns once
@@ -19,12 +21,13 @@ const (
 // It returns nil when work has returned nil without a loss, and after a shutdown.
 //
 // To shut down, cancel ctx. A shutdown or a loss cancels the context that work receives. Work runs
-// in the calling goroutine, and must wait for any goroutines that it starts. Close the client only
-// after Lead has returned, because closing resigns immediately.
+// in the calling goroutine, and must wait for any goroutines that it starts. [Client.Close] shuts
+// Lead down too, which then returns [ErrClosed].
 //
 // Lead returns an error of work if the cell confirms the resignation. Otherwise the error is
-// logged, and counts as a loss. The error of the cancelled context is not a failure. After a panic,
-// Lead resigns and the panic continues. It also returns [ErrClosed], and any other error of
+// logged, and counts as a loss. So does [ErrUnavailable], or the expired deadline of one of this
+// package's requests, except during a shutdown. The error of the cancelled context is not a
+// failure. After a panic, Lead resigns and the panic continues. It also returns any error of
 // Campaign except [ErrUnavailable].
 //
 // Lead logs a warning if it ends for any reason other than a shutdown or a closed client, and if
@@ -40,6 +43,8 @@ func isUnavailable(err error) bool { return errors.Is(err, ErrUnavailable) }
 func (c *Client) lead(ctx context.Context, name, value string,
 	work func(context.Context, *Grant) error, opts []Option, isTemporary func(error) bool,
 ) (err error) {
+	c.leaders.enter()
+	defer c.leaders.leave()
 	hasReturned := false
 	defer func() {
 		if hasReturned {
@@ -96,7 +101,8 @@ func (c *Client) serveTerms(ctx context.Context, name, value string,
 		g, err := c.Campaign(ctx, name, value, opts...)
 		switch {
 		case err == nil:
-			if isFinished, failure := c.serveTerm(ctx, name, g, work); isFinished {
+			isFinished, failure := c.serveTerm(ctx, name, g, work)
+			if failure != nil || isFinished && !c.leaders.isClosing() {
 				return failure, nil
 			}
 		case ctx.Err() != nil:
@@ -109,7 +115,7 @@ func (c *Client) serveTerms(ctx context.Context, name, value string,
 		select {
 		case <-time.After(pauseBetweenCampaigns):
 		case <-ctx.Done():
-		case <-c.ctx.Done(): // the next campaign reports the closure
+		case <-c.leaders.closing.Done(): // the next campaign reports the closure
 		}
 	}
 	return nil, nil
@@ -119,12 +125,13 @@ func (c *Client) serveTerms(ctx context.Context, name, value string,
 func (c *Client) serveTerm(ctx context.Context, name string, g *Grant,
 	work func(context.Context, *Grant) error) (isFinished bool, failure error) {
 	defer g.Release() // for a panic or runtime.Goexit
-	if ctx.Err() == nil && g.Held() {
-		failure = c.runLeaderWork(ctx, name, g, work)
-	}
+	failure = c.runLeaderWork(ctx, name, g, work)
 	// Held can't classify a failure: after a forced release, a fenced write fails before the client
 	// notices the loss.
 	switch err := g.Release(); {
+	case err == nil && isOutage(failure) && !c.isShuttingDown(ctx):
+		c.cell.log.election(name, "the work failed in an outage, and will run again", failure)
+		return false, nil
 	case err == nil:
 		return true, failure
 	case failure != nil:
@@ -138,9 +145,20 @@ func (c *Client) serveTerm(ctx context.Context, name string, g *Grant,
 	}
 }
 
+func (c *Client) isShuttingDown(ctx context.Context) bool {
+	return ctx.Err() != nil || c.leaders.isClosing()
+}
+
+func isOutage(err error) bool { return isUnavailable(err) || errors.Is(err, errRequestTimeout) }
+
 // runLeaderWork returns the work's error, unless that only reports the cancellation.
 func (c *Client) runLeaderWork(ctx context.Context, name string, g *Grant,
 	work func(context.Context, *Grant) error) error {
+	g.isWorking.Store(true) // before the check, so that Close never resigns under the work
+	defer g.isWorking.Store(false)
+	if c.isShuttingDown(ctx) || !g.Held() {
+		return nil
+	}
 	returned := make(chan struct{})
 	defer close(returned)
 	go c.warnIfOverdue(name, g, returned)
@@ -149,9 +167,10 @@ func (c *Client) runLeaderWork(ctx context.Context, name string, g *Grant,
 	go func() {
 		select {
 		case <-ctx.Done():
-			cancel()
+		case <-c.leaders.closing.Done():
 		case <-term.Done():
 		}
+		cancel()
 	}()
 	err := work(grantContext{term, g}, g)
 	if errors.Is(err, term.Err()) || errors.Is(err, ctx.Err()) {

@@ -173,8 +173,12 @@ export interface Client extends Disposal {
    */
   observe(name: string, options?: ReadOptions): Observer;
   /**
-   * Cancels all waits and observers, and releases all locks. It waits up to 10 s for the cell. Any
-   * sessions that are still open then expire.
+   * First cancels all campaigns, shuts down `lead` and `register`, and waits up to 10 s for them,
+   * during which other calls still work. If their work is still running then, as it is if it awaits
+   * this call, its lease is left to expire.
+   *
+   * Then cancels all waits and observers, and releases all other locks. It waits up to 10 s for the
+   * cell. Any sessions that are still open then expire.
    */
   close(): Promise<void>;
 }
@@ -191,11 +195,12 @@ export function connect(config?: Config | Endpoints): Client;
  * returned without a loss, and after a shutdown. Until then it keeps the process alive.
  *
  * To shut down, abort `options.signal`. A shutdown or a loss aborts the signal that `work`
- * receives. Close the client only after `lead` has settled, because closing resigns immediately.
+ * receives. Closing the client shuts `lead` down too, which then rejects with `closed`.
  *
  * If `work` throws and the cell confirms the resignation, `lead` rejects with that error. Without
- * the confirmation, the error is logged and counts as a loss. Throwing an AbortError or the reason
- * of the aborted signal is not a failure. `lead` also rejects with `closed`, and with any other
+ * the confirmation, the error is logged and counts as a loss. So does `unavailable`, or the
+ * `AbortSignal.timeout()` of one of this package's requests, except during a shutdown. Throwing an
+ * AbortError or the reason of the aborted signal is not a failure. `lead` also rejects with any
  * error of `campaign` except `unavailable`.
  *
  * It logs a warning if it ends for any reason other than a shutdown or a closed client, and if

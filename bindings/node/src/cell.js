@@ -7,7 +7,7 @@ const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
 const { parseEndpoints } = require("./endpoint.js");
-const { closed, hasCode, unavailable } = require("./errors.js");
+const { closed, hasCode, noteUnanswered, unavailable } = require("./errors.js");
 const { SHORT_WAIT_MS, attemptTimeoutMs, jitter } = require("./pace.js");
 const { Race, waitMsOf } = require("./race.js");
 const { Renewer } = require("./renewer.js");
@@ -183,7 +183,12 @@ class Cell {
    */
   _race(request, signal) {
     return scoped([signal, this.signal], (scope) => new Promise((resolve, reject) => {
-      new Race(this.router, request, resolve, reject).run(scope);
+      const fail = (/** @type {unknown} */ error) => {
+        // A wait that times out in a healthy cell is not a request's timeout.
+        if (!waitMsOf(request) || this.router.describeOutage()) noteUnanswered(error);
+        reject(error);
+      };
+      new Race(this.router, request, resolve, fail).run(scope);
     }));
   }
 }

@@ -10,6 +10,7 @@ const { leader, observe } = require("./election.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
 const { Grant, releaseAfterWork } = require("./grant.js");
 const { keepingAlive } = require("./keep_alive.js");
+const { Leaders } = require("./leaders.js");
 const { quoted } = require("./message.js");
 const {
   checkOptions, readCampaignOptions, readConfig, readLockOptions, readSignal,
@@ -32,6 +33,8 @@ class Client {
   constructor(config) {
     this._cell = new Cell(readConfig(config));
     this._pool = new Pool(this._cell);
+    this._leaders = new Leaders();
+    /** Aborts when close() has shut down the leaders. */
     this._closing = new Scope();
     /** @type {import("./commit.js").PooledWriter | undefined} created by keys() */
     this._writer = undefined;
@@ -96,7 +99,8 @@ class Client {
    */
   async campaign(name, value, options = {}) {
     options = checkOptions(this._cell.log, "campaign", options);
-    return this._lockOrThrow(name, readCampaignOptions(name, value, options));
+    const call = readCampaignOptions(name, value, options);
+    return this._lockOrThrow(name, call, this._leaders.closing);
   }
 
   /**
@@ -118,6 +122,8 @@ class Client {
   }
 
   async close() {
+    const waiting = this._leaders.shutDown();
+    if (waiting) await waiting;
     this._closing.abort(closed());
     await this._pool.close();
   }
@@ -126,20 +132,20 @@ class Client {
    * @param {string} name
    * @param {Call} call
    */
-  async _lockOrThrow(name, call) {
-    const grant = await this._lock(call);
+  async _lockOrThrow(name, call, closing = this._closing) {
+    const grant = await this._lock(call, closing);
     if (grant) return grant;
     const message = `the lock ${quoted(name)} is still taken after ${call.timeoutMs} ms`;
     throw new HoldfastError({ code: "timeout", message });
   }
 
   /** @param {Call} call */
-  async _lock({ terms, asked, timeoutMs, maxHoldMs, signal }) {
+  async _lock({ terms, asked, timeoutMs, maxHoldMs, signal }, closing = this._closing) {
     const until = now() + timeoutMs;
     const limit = asked.wait
       ? this._cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS)) : undefined;
     let wasQueued = false;
-    return scoped([signal, this._closing], async (scope) => {
+    return scoped([signal, closing], async (scope) => {
       for (;;) {
         scope.throwIfAborted();
         const session = await this._pool.take(terms, scope);

@@ -53,6 +53,21 @@ const closed = () => new HoldfastError({ code: "closed", message: "the client is
 const hasCode = (error, ...codes) =>
   error instanceof HoldfastError && codes.includes(error.code);
 
+/** @type {WeakSet<object>} the reasons of signals that timed out while the cell didn't respond */
+const requestTimeouts = new WeakSet();
+
+/**
+ * Remembers the reason with which the program's signal aborted a request. The request must reject
+ * with that same object, so it can't be wrapped.
+ * @param {any} reason
+ */
+function noteUnanswered(reason) {
+  if (Object(reason).name === "TimeoutError") requestTimeouts.add(reason);
+}
+
+/** @param {any} error */
+const isRequestTimeout = (error) => requestTimeouts.has(error);
+
 /**
  * @param {string} message
  * @param {Error} error
@@ -78,5 +93,6 @@ const nameFailedAcquire = (lock, error) =>
   rewordLoss(`can't acquire lock ${quoted(lock)} because the session was lost`, error);
 
 module.exports = {
-  HoldfastError, closed, hasCode, invalid, lost, nameFailedAcquire, nameLoss, unavailable,
+  HoldfastError, closed, hasCode, invalid, isRequestTimeout, lost, nameFailedAcquire, nameLoss,
+  noteUnanswered, unavailable,
 };

@@ -4,18 +4,23 @@
 const { inspect } = require("node:util");
 const { onAbort, sleep } = require("./abort.js");
 const { Client } = require("./client.js");
-const { hasCode, invalid } = require("./errors.js");
+const { HoldfastError, hasCode, invalid, isRequestTimeout } = require("./errors.js");
+const { Grant } = require("./grant.js");
 const { keepingAlive } = require("./keep_alive.js");
+const { Leaders } = require("./leaders.js");
 const { Log } = require("./log.js");
 const { printable } = require("./message.js");
 const { readCampaignOptions } = require("./options.js");
 
 const PAUSE_MS = 1000;
 const HAS_ENDED = "lead() has ended, and won't campaign again";
+const LEFT_TO_EXPIRE =
+  "the client is closed, but the work has not returned, so its lease is left to expire";
 
 /**
- * @typedef {import("../index").Grant} Grant
- * @typedef {(grant: Grant, signal: AbortSignal) => unknown} Work
+ * @typedef {import("../index").Grant} AnyGrant This package's, or that of a program's wrapper.
+ * @typedef {import("./abort.js").Parent} Parent
+ * @typedef {(grant: AnyGrant, signal: AbortSignal) => unknown} Work
  * @typedef {{error: unknown}} Failure Wraps the work's error, because any value can be thrown.
  * @typedef {(text: string, failure?: Failure) => void} Warn
  */
@@ -110,7 +115,7 @@ async function serveTerms(client, name, value, options, work, warn, retriedCodes
   if (timeoutMs !== Infinity) {
     throw invalid("lead() doesn't accept the option timeoutMs: abort its signal to stop it");
   }
-  const closing = client instanceof Client ? client._closing : undefined;
+  let leaders = client instanceof Client ? client._leaders : new Leaders();
   return keepingAlive(async () => {
     while (!isAborted(stop)) {
       const grant = await client.campaign(name, value, options).catch((error) => {
@@ -119,22 +124,56 @@ async function serveTerms(client, name, value, options, work, warn, retriedCodes
         warn(`the campaign failed, and will be retried: ${messageOf(error)}`);
       });
       if (grant) {
-        const stopWatching = warnIfOverdue(grant, terms.ttlMs, warn);
-        const failure = await runWork(grant, stop, work).finally(stopWatching);
-        if (await resign(grant, failure, warn)) return failure;
+        if (grant instanceof Grant) leaders = grant._client._leaders; // also behind a wrapper
+        const { isFinished, failure } =
+          await serveTerm(leaders, grant, terms.ttlMs, stop, work, warn);
+        if (isFinished && (failure || !leaders.closing.aborted)) return failure;
       }
-      await sleep(PAUSE_MS, [stop, closing]); // the next campaign reports a closure
+      await sleep(PAUSE_MS, [stop, leaders.closing]); // the next campaign reports a closure
     }
     return null;
   });
 }
 
-/** @param {AbortSignal | undefined} signal */
+/**
+ * Runs the work, and resigns. isFinished is false if the term counts as lost.
+ * @param {Leaders} leaders
+ * @param {AnyGrant} grant
+ * @param {number} ttlMs
+ * @param {AbortSignal | undefined} stop
+ * @param {Work} work
+ * @param {Warn} warn
+ */
+async function serveTerm(leaders, grant, ttlMs, stop, work, warn) {
+  const shutdowns = [stop, leaders.closing];
+  const term = {
+    leaveIfWorking() {
+      // After a release, the session may belong to another grant.
+      if (!(grant instanceof Grant) || grant._released) return;
+      if (grant._pool.leaveToExpire(grant._session)) warn(LEFT_TO_EXPIRE);
+    },
+  };
+  leaders.terms.add(term);
+  try {
+    const stopWatching = warnIfOverdue(grant, ttlMs, warn);
+    const failure = await runWork(grant, shutdowns, work).finally(stopWatching);
+    const isFinished = await resign(grant, failure, warn);
+    if (isFinished && failure && isOutage(failure.error) && !shutdowns.some(isAborted)) {
+      warn("the work failed in an outage, and will run again", failure);
+      return { isFinished: false, failure };
+    }
+    return { isFinished, failure };
+  } finally {
+    leaders.end(term);
+  }
+}
+
+/** @param {Parent} signal */
 const isAborted = (signal) => Boolean(signal && signal.aborted);
 
 /**
  * Warns one TTL after the grant was last held, unless the returned function is called first.
- * @param {Grant} grant
+ * @param {AnyGrant} grant
  * @param {number} ttlMs
  * @param {Warn} warn
  */
@@ -154,7 +193,7 @@ function warnIfOverdue(grant, ttlMs, warn) {
 /**
  * Resolves to false if the term counts as lost. `held` can't classify a failure: after a forced
  * release, a fenced write fails before the client notices the loss.
- * @param {Grant} grant
+ * @param {AnyGrant} grant
  * @param {Failure | null} failure
  * @param {Warn} warn
  */
@@ -171,24 +210,24 @@ async function resign(grant, failure, warn) {
 
 /**
  * Resolves to null unless the work fails.
- * @param {Grant} grant
- * @param {AbortSignal | undefined} stop
+ * @param {AnyGrant} grant
+ * @param {Parent[]} shutdowns
  * @param {Work} work
  * @returns {Promise<Failure | null>}
  */
-async function runWork(grant, stop, work) {
-  if (!grant.held || isAborted(stop)) return null;
+async function runWork(grant, shutdowns, work) {
+  if (!grant.held || shutdowns.some(isAborted)) return null;
   const term = new AbortController();
   // The grant's signal lasts only for this term, and also aborts at the resignation.
   onAbort(grant.signal, () => term.abort(grant.signal.reason));
-  const removeListener = stop && onAbort(stop, () => term.abort(stop.reason));
+  const removers = shutdowns.map((each) => each && onAbort(each, () => term.abort(each.reason)));
   try {
     await work(grant, term.signal);
     return null;
   } catch (error) {
     return term.signal.aborted && isCancellation(error, term.signal) ? null : { error };
   } finally {
-    if (removeListener) removeListener();
+    removers.forEach((remove) => remove && remove());
   }
 }
 
@@ -199,6 +238,21 @@ async function runWork(grant, stop, work) {
 function isCancellation(error, signal) {
   return causesOf(error).some(
     (each) => each === signal.reason || Object(each).name === "AbortError");
+}
+
+/**
+ * Returns true if the outermost of this package's errors in the chain of causes is `unavailable`,
+ * or a request's timeout.
+ * @param {unknown} error
+ */
+function isOutage(error) {
+  try {
+    const own =
+      causesOf(error).find((each) => each instanceof HoldfastError || isRequestTimeout(each));
+    return hasCode(own, "unavailable") || isRequestTimeout(own);
+  } catch {
+    return false; // a getter of the error has thrown, which must not replace that error
+  }
 }
 
 /**

@@ -124,6 +124,16 @@ class Pool {
     return deletion;
   }
 
+  /**
+   * Stops renewing a grant's session, without closing it. Returns false if it is already closed.
+   * @param {Changes} session
+   */
+  leaveToExpire(session) {
+    const wasOpen = this._open.delete(session);
+    session.lease.end(lost(closed()));
+    return wasOpen;
+  }
+
   async close() {
     this._isClosed = true;
     for (const session of this._open.keys()) this.discard(session);

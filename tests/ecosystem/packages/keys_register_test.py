@@ -1,13 +1,16 @@
 """register(): what it adds to lead(), and the stop signals and warnings that it inherits."""
 
+import time
+
 import pytest
 
 from cell import wait_for
 from gateway import UNAVAILABLE, Delay
-from keys_driver import SHORT_TTL_MS
+from keys_driver import LONG_TTL_MS, SHORT_TTL_MS
 
 FINAL = "won't campaign again"
 OVERDUE = "but the work has not returned"
+SHUT_DOWN_WITHIN_S = 10
 OVER_QUOTA = 429, b'{"error":{"code":"resourceExhausted","message":"a quota allows 9 leases"}}'
 
 
@@ -114,14 +117,61 @@ def test_a_standby_that_shuts_down_leaves_the_key_alone(client, store, key):
     assert standby.states() == [] and store.get(key) == before
 
 
-def test_closing_the_client_unregisters_and_stops_the_work(client, store, key):
-    registration = client.register(key, "address")
-    registration.expect_work()
-    client.call("close").ok()
-    registration.expect_stop_signal()
-    expect_unregistered(store, key)
-    registration.finish()
-    assert registration.reply().kind == "closed"
+# -- closing the client ----------------------------------------------------------------------------
+
+def test_closing_waits_for_all_work_while_the_client_still_works(client, store, key):
+    quick, slow = (client.register(key + name, "address") for name in ("/quick", "/slow"))
+    for registration in quick, slow:
+        registration.expect_work()
+    standby, held = client.register(key + "/quick", "standby"), client.hold(key + "/held")
+    store.api.wait_waiters(key + "/quick")
+    closes = [client.call("close"), client.call("close")]
+    for registration in quick, slow:
+        registration.expect_stop_signal()
+    for refused in standby, client.register(key + "/late", ""):
+        assert refused.reply().kind == "closed" and refused.states() == []
+
+    quick.finish()
+    assert quick.reply().kind == "closed"
+    expect_unregistered(store, key + "/quick")
+    slow.put(key + "/guarded", b"last").ok()
+    client.put(key + "/unguarded", b"last").ok()
+    assert slow.get(key + "/slow").value == b"address" and held.held()
+    assert not any(close.is_over for close in closes)
+
+    slow.finish()
+    for close in closes:
+        close.ok()
+    for name in "/slow", "/held":
+        expect_unregistered(store, key + name)
+    assert slow.reply().kind == "closed" and not client.logged
+
+
+def test_closing_leaves_the_lease_of_unfinished_work_to_expire(
+        connect_all, follower_first, store, prefix):
+    clients = connect_all(follower_first)
+    ttls_ms = {"/long": LONG_TTL_MS, "/short": SHORT_TTL_MS}
+    registrations = [client.register(prefix + client.language + name, "address", ttl_ms)
+                     for client in clients for name, ttl_ms in ttls_ms.items()]
+    for registration in registrations:
+        registration.expect_work()
+    for client in clients:
+        client.hold(prefix + client.language + "/held")
+    began = time.monotonic()
+    for close in [client.call("close") for client in clients]:
+        close.ok()
+        assert time.monotonic() - began >= 0.99 * SHUT_DOWN_WITHIN_S
+    for registration in registrations:
+        registration.expect_stop_signal()
+        assert not registration.held()
+        registration.finish()
+        assert registration.reply().kind == "closed"
+    for client in clients:
+        own = prefix + client.language
+        assert len(client.warnings("its lease is left to expire")) == 2
+        expect_unregistered(store, own + "/held")
+        wait_for(lambda key=own + "/short": store.get(key) is None, "the lease expires", 60)
+        assert store.value(own + "/long") == b"address" and store.lock(own + "/long")["holders"]
 
 
 # -- losses ----------------------------------------------------------------------------------------

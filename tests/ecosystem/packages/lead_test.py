@@ -2,6 +2,7 @@
 
 import functools
 import itertools
+import json
 import os
 import shutil
 import sys
@@ -10,8 +11,9 @@ import time
 import pytest
 
 from cell import RESTORE_NOW, ROOT, Cell, own_address, wait_for
+from gateway import Delay
 from http_api import Api
-from leaders import FORMS, PYTHON_FORMS, Candidate, Candidates, build
+from leaders import FORMS, HTTP_FORMS, PYTHON_FORMS, Candidate, Candidates, build
 from secured import Ca, SecuredCell, variables
 
 sys.path.insert(0, str(ROOT / "tests/ecosystem/releases"))
@@ -23,6 +25,9 @@ LONG_TTL = 600
 PAUSE_S = 1
 RETRYING = "the campaign failed, and will be retried"
 OVERDUE = "but the work has not returned"
+LEFT_TO_EXPIRE = "its lease is left to expire"
+# A write that gets this response fails as unavailable at once.
+SESSION_IS_GONE = 410, json.dumps({"error": {"code": "leaseNotFound", "message": "gone"}}).encode()
 NUMBERS = itertools.count()
 
 
@@ -234,6 +239,35 @@ def test_a_panic_always_resigns_and_propagates(elections, is_lost):
     elections.check_vacant()
 
 
+def test_work_that_fails_in_an_outage_runs_again_except_at_shutdown(elections, gateway, stack):
+    elections.env["HOLDFAST_ENDPOINTS"] = gateway.address
+    leaders = elections.leaders(forms=HTTP_FORMS)
+    for forms, route in (["go", "node"], "key"), (["java"], "sessions"):
+        gateway.intercept(route, delay := Delay())
+        stack.callback(delay.open)
+        leaders.of(*forms).send("stall")
+        leaders.of(*forms).expect("working")
+    gateway.intercept("txn", lambda *_: SESSION_IS_GONE)
+    leaders.send("put")
+    leaders.expect("working")
+    leaders.wait_logged("the work failed in an outage", 2)
+    leaders.terminate()
+    leaders.expect("told")
+    leaders.send("put")
+    leaders.expect("failed wrapped")
+    elections.check_vacant()
+
+
+@pytest.mark.parametrize("command", ["wait", "expire"])
+def test_a_timeout_that_is_not_a_requests_is_a_failure(elections, command):
+    leaders = elections.leaders(forms=HTTP_FORMS)
+    for each in leaders:
+        elections.api.open().hold(each.name + "/held")
+    leaders.send(command)
+    leaders.expect("failed")
+    leaders.expect_final_warning("the work failed")
+
+
 # -- losses ----------------------------------------------------------------------------------------
 
 def test_a_loss_tells_the_work_waits_for_it_and_campaigns_again(elections):
@@ -306,6 +340,24 @@ def test_closing_the_client_tells_the_work_waits_for_it_and_is_reported(election
     leaders.expect("closed")
     Candidates(leaders + standbys).expect_final_warning(None)
     assert not [each.form for each in leaders + standbys if each.logged(RETRYING)]
+
+
+def test_closing_the_client_reports_a_failure_of_the_work(elections):
+    leaders = elections.leaders(forms=HTTP_FORMS)
+    leaders.send("close")
+    leaders.expect("told")
+    elections.check_leading(leaders)
+    leaders.send("fail")
+    leaders.expect("failed planted failure")
+    elections.check_vacant()
+
+
+def test_work_that_closes_its_own_client_leaves_its_lease_to_expire(elections):
+    leaders = elections.leaders(forms=HTTP_FORMS)
+    leaders.send("close-inside")
+    leaders.expect("closed")
+    leaders.wait_logged(LEFT_TO_EXPIRE)
+    elections.check_leading(leaders)
 
 
 # -- rejected campaigns ----------------------------------------------------------------------------

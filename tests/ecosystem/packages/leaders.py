@@ -9,6 +9,10 @@ stop. The work continues until it reads a command: return, fail, forge (fail wit
 characters in the message), panic, cancel (throw the language's cancellation error) or resign. The
 command `close` closes the client. The last event is the outcome of lead(): returned, cancelled,
 failed MESSAGE, panicked, or an error's code. Before it, the program logs `lead is over`.
+
+In Go, Node and Java, the work can also make one last call, and fails if that does: close-inside,
+put (an unguarded write), stall (a request with a short timeout), or wait (for the held lock
+NAME/held, with a short timeout). With expire, it fails with a timeout that isn't the client's.
 """
 
 import os
@@ -22,7 +26,8 @@ from cell import binary, wait_for
 from driver import PATIENCE_S
 
 PYTHON_FORMS = ("python", "gevent", "asyncio", "asyncio-without-stop")
-FORMS = (*PYTHON_FORMS, "go", "node", "java")
+HTTP_FORMS = ("go", "node", "java")
+FORMS = (*PYTHON_FORMS, *HTTP_FORMS)
 CANCELLED_FORMS = ("asyncio-without-stop", "java")  # their lead() throws after a shutdown
 SOURCES = {"go": "leading.go", "node": "leading.mjs", "java": "Leading.java"}
 

@@ -3,12 +3,14 @@ import holdfast.Grant;
 import holdfast.HoldfastException;
 import holdfast.LockOptions;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.Scanner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
 import java.util.logging.Logger;
 
 /** One call of lead(). leaders.py describes the commands and the events. */
@@ -16,7 +18,7 @@ final class Leading {
   private static final BlockingQueue<String> COMMANDS = new LinkedBlockingQueue<>();
   private static final Logger LOGGER = Logger.getLogger("holdfast");
 
-  private static void work(Grant grant) throws Exception {
+  private static void work(Client client, String name, Grant grant) throws Exception {
     System.out.println(grant.shouldStop() ? "shouldStop() is true" : "working " + grant.token());
     switch (nextCommand(grant)) {
       case "fail" -> throw new IOException("planted failure");
@@ -24,7 +26,21 @@ final class Leading {
       case "panic" -> throw new AssertionError("planted panic");
       case "cancel" -> throw new IllegalStateException(new InterruptedException());
       case "resign" -> grant.close();
+      case "close-inside" -> client.close();
+      case "put" -> put(client, name);
+      case "stall" -> client.tryLock(name + "/free", Duration.ofMillis(1));
+      case "wait" -> client.lockAsync(name + "/held", LockOptions.defaults())
+          .orTimeout(200, TimeUnit.MILLISECONDS).join();
+      case "expire" -> new CompletableFuture<Void>().get(1, TimeUnit.MILLISECONDS);
       default -> { }
+    }
+  }
+
+  private static void put(Client client, String key) throws InterruptedException {
+    try {
+      client.keys().put(key, "");
+    } catch (HoldfastException error) {
+      throw new UncheckedIOException("wrapped", error);
     }
   }
 
@@ -50,7 +66,7 @@ final class Leading {
   private static String outcome(Client client, String[] args) {
     var options = LockOptions.defaults().withTtl(Duration.ofSeconds(Long.parseLong(args[2])));
     try {
-      client.lead(args[0], args[1], options, Leading::work);
+      client.lead(args[0], args[1], options, grant -> work(client, args[0], grant));
       return "returned";
     } catch (InterruptedException shutdown) {
       return "cancelled";
@@ -86,7 +102,7 @@ final class Leading {
     for (var lines = new Scanner(System.in); lines.hasNextLine(); ) {
       String line = lines.nextLine();
       if (line.equals("close")) {
-        client.close();
+        new Thread(client::close).start();
       } else {
         COMMANDS.add(line);
       }

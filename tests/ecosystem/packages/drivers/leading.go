@@ -15,7 +15,12 @@ import (
 	"holdfast"
 )
 
-var commands = make(chan string, 16)
+const brief = 200 * time.Millisecond
+
+var (
+	client   *holdfast.Client
+	commands = make(chan string, 16)
+)
 
 func work(ctx context.Context, g *holdfast.Grant) error {
 	fmt.Println("working", g.Token())
@@ -38,17 +43,43 @@ func work(ctx context.Context, g *holdfast.Grant) error {
 	case "resign":
 		return g.Release()
 	}
+	if err := lastCall(command); err != nil {
+		return fmt.Errorf("wrapped: %w", err)
+	}
 	return nil
 }
 
-func outcome(ctx context.Context, c *holdfast.Client, ttl time.Duration) (result string) {
+func lastCall(command string) (err error) {
+	ctx, held, ttl := context.Background(), os.Args[1]+"/held", holdfast.WithTTL(10*time.Minute)
+	if command == "wait" {
+		_, _ = client.TryLock(ctx, held, ttl) // opens the session, which could take too long
+	}
+	limited, cancel := context.WithTimeout(ctx, brief)
+	defer cancel()
+	switch command {
+	case "close-inside":
+		err = client.Close()
+	case "put":
+		_, err = client.Keys().Put(ctx, os.Args[1], "")
+	case "stall":
+		_, err = client.Keys().Get(limited, os.Args[1])
+	case "wait":
+		_, err = client.Lock(limited, held, ttl)
+	case "expire":
+		<-limited.Done()
+		err = limited.Err()
+	}
+	return err
+}
+
+func outcome(ctx context.Context, ttl time.Duration) (result string) {
 	defer log.Print("lead is over")
 	defer func() {
 		if recover() == "planted panic" {
 			result = "panicked"
 		}
 	}()
-	err := c.Lead(ctx, os.Args[1], os.Args[2], work, holdfast.WithTTL(ttl))
+	err := client.Lead(ctx, os.Args[1], os.Args[2], work, holdfast.WithTTL(ttl))
 	var refusal *holdfast.Error
 	switch {
 	case err == nil:
@@ -74,7 +105,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c, err := holdfast.Connect(holdfast.Config{Logf: logSlowly})
+	client, err = holdfast.Connect(holdfast.Config{Logf: logSlowly})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -83,10 +114,10 @@ func main() {
 		log.Print("got SIGTERM")
 	}()
 	fmt.Println("ready")
-	go func() { fmt.Println(outcome(ctx, c, ttl)) }()
+	go func() { fmt.Println(outcome(ctx, ttl)) }()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		if lines.Text() == "close" {
-			c.Close()
+			go client.Close()
 		} else {
 			commands <- lines.Text()
 		}

@@ -2,12 +2,25 @@
 import { EventEmitter, once } from "node:events";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { HoldfastError, connect, lead } from "holdfast";
+import { HoldfastError, connect, keys, lead } from "holdfast";
 
 const [name, value, ttl] = process.argv.slice(2);
 const client = connect();
 const commands = new EventEmitter();
 const stop = new AbortController();
+
+const brief = () => AbortSignal.timeout(200);
+const lastCalls = {
+  "close-inside": () => client.close(),
+  put: () => keys(client).put(name, ""),
+  stall: () => keys(client).get(name, { signal: brief() }),
+  async wait() {
+    const [held, ttlMs] = [`${name}/held`, 600000];
+    await client.tryLock(held, { ttlMs }); // opens the session, which could take too long
+    await client.lock(held, { ttlMs, signal: brief() });
+  },
+  expire: () => sleep(60000, null, { signal: brief() }),
+};
 
 async function work(grant, signal) {
   console.log(`working ${grant.token}`);
@@ -18,6 +31,9 @@ async function work(grant, signal) {
   if (command === "forge") throw new Error("wrapped", { cause: new Error("a\nFORGED\r\x1b[2J") });
   if (command === "cancel") await sleep(0, null, { signal: AbortSignal.abort() });
   if (command === "resign") await grant.release();
+  await lastCalls[command]?.().catch((cause) => {
+    throw new Error("wrapped", { cause });
+  });
 }
 
 process.on("SIGTERM", () => {

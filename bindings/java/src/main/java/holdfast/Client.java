@@ -33,6 +33,7 @@ public final class Client implements AutoCloseable {
   private final Pool pool;
   private final Keys keys;
   private final Scope scope = new Scope();
+  private final Leaders leaders = new Leaders(scope);
   private final LocalLocks locksByName = new LocalLocks();
 
   private Client(Config config) {
@@ -200,21 +201,22 @@ public final class Client implements AutoCloseable {
    * work has returned without a loss.
    *
    * <p>To shut down, interrupt the calling thread. In each term the work runs on a new thread. A
-   * loss or a shutdown makes {@link Grant#shouldStop} true, and interrupts that thread. Close the
-   * client only after this method has returned, because closing resigns immediately.
+   * loss or a shutdown makes {@link Grant#shouldStop} true, and interrupts that thread. {@link
+   * #close} shuts this method down too, which then fails with the code closed.
    *
    * <p>It logs a warning if it ends for any reason other than a shutdown or a closed client, and if
    * the work hasn't returned one TTL after a loss.
    *
    * @throws InterruptedException after a shutdown
    * @throws ExecutionException if the work failed and the cell confirmed the resignation; without
-   *     that confirmation, the failure is logged and counts as a loss. An {@link Error} is always
-   *     reported in this way, including the one for a thread that can't be started.
+   *     that confirmation, the failure is logged and counts as a loss. So does one that is caused
+   *     by the code unavailable, except during a shutdown. An {@link Error} is always reported,
+   *     including the one for a thread that can't be started.
    * @throws HoldfastException if the cell rejects the campaign, or the client is closed
    */
   public void lead(String name, String value, LockOptions options, LeaderWork work)
       throws HoldfastException, InterruptedException, ExecutionException {
-    new LeaderLoop(this, scope, cell.log, name, work, "unavailable").run(value, options);
+    new LeaderLoop(this, leaders, cell.log, name, work, "unavailable").run(value, options);
   }
 
   /** Waits until this caller leads the election, and publishes the value for its term. */
@@ -278,16 +280,22 @@ public final class Client implements AutoCloseable {
    */
   public void register(String key, String value, LockOptions options, LeaderWork work)
       throws HoldfastException, InterruptedException, ExecutionException {
-    new Registration(key, value, work).run(this, scope, cell.log, options);
+    new Registration(key, value, work).run(this, leaders, cell.log, options);
   }
 
   /**
-   * Cancels all waits and observers, and releases all locks. It waits up to 10 s for the cell. Any
-   * sessions that are still open then expire.
+   * Closes the client. It first cancels all campaigns, shuts down {@link #lead} and {@link
+   * #register}, and waits up to 10 s for them, during which other calls still work. If their work
+   * is still running then, or has called this method itself, its lease is left to expire.
+   *
+   * <p>It then cancels all waits and observers, and releases all other locks. It waits up to 10 s
+   * for the cell. Any sessions that are still open then expire.
    */
   @Override
   public void close() {
+    leaders.shutDown();
     Loop.close(() -> {
+      leaders.leaveUnfinishedWork();
       scope.end(HoldfastException.closed());
       return pool.close().thenCompose(done -> cell.log.flush());
     });
@@ -333,8 +341,9 @@ public final class Client implements AutoCloseable {
     var isOver = new CompletableFuture<Void>();
     result.whenComplete((grant, error) -> isOver.complete(null));
     CompletableFuture<Grant> outcome = Loop.start(() -> {
-      Scope call = timeoutMs == 0 || timeoutMs == FOR_EVER_MS ? new Scope(scope)
-          : cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS), scope);
+      Scope parent = options.isElection() ? leaders.campaigns : scope;
+      Scope call = timeoutMs == 0 || timeoutMs == FOR_EVER_MS ? new Scope(parent)
+          : cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS), parent);
       isOver.thenRunAsync(() -> call.end(HoldfastException.closed()), Loop.MAIN);
       return attempt(wish, options, call);
     });

@@ -149,6 +149,11 @@ public final class Grant implements AutoCloseable {
         .run(scope -> scope.bound(pool.discard(session)).thenApply(deleted -> null));
   }
 
+  /** Stops renewing the lease without releasing the lock. False if it is already released. */
+  boolean leaveToExpire() {
+    return released == null && pool.leaveToExpire(session);
+  }
+
   private void onLoss() {
     if (released != null && !released.isDone()) {
       return; // the release began before the loss, and reports the outcome

@@ -5,10 +5,13 @@ import static holdfast.HoldfastException.hasCode;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.math.BigDecimal;
+import java.util.HashSet;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -18,16 +21,18 @@ final class LeaderLoop {
   private static final String HAS_ENDED = "lead() has ended, and won't campaign again";
 
   private final Client client;
-  private final Scope clientScope;
+  private final Leaders leaders;
   private final Log log;
   private final String name;
   private final LeaderWork work;
   private final String[] retriedCodes; // those of a campaign's temporary errors
+  private final CountDownLatch returned = new CountDownLatch(1);
+  private volatile LeaderTerm term; // null unless the work is running or about to start
 
-  LeaderLoop(Client client, Scope clientScope, Log log, String name, LeaderWork work,
+  LeaderLoop(Client client, Leaders leaders, Log log, String name, LeaderWork work,
       String... retriedCodes) {
     this.client = client;
-    this.clientScope = clientScope;
+    this.leaders = leaders;
     this.log = log;
     this.name = name;
     this.work = work;
@@ -36,8 +41,10 @@ final class LeaderLoop {
 
   void run(String value, LockOptions options)
       throws HoldfastException, InterruptedException, ExecutionException {
+    leaders.add(this);
     try {
       serveTerms(value, options);
+      warn(HAS_ENDED + ": the work returned");
     } catch (ExecutionException failed) {
       warn(HAS_ENDED + ": the work failed", failed.getCause());
       throw failed;
@@ -47,8 +54,29 @@ final class LeaderLoop {
     } catch (RuntimeException | Error error) {
       warn(HAS_ENDED, error);
       throw error;
+    } finally {
+      leaders.remove(this);
+      returned.countDown();
     }
-    warn(HAS_ENDED + ": the work returned");
+  }
+
+  /** Waits for at most this time until run() has returned. */
+  void awaitReturn(long ms) throws InterruptedException {
+    returned.await(ms, TimeUnit.MILLISECONDS);
+  }
+
+  boolean isWorkOnThisThread() {
+    LeaderTerm current = term;
+    return current != null && current.isWorkOnThisThread();
+  }
+
+  /** Leaves the lease to expire if the work is still running. It runs on the loop. */
+  void leaveIfWorking() {
+    LeaderTerm current = term;
+    if (current != null && current.isWorking() && current.grant.leaveToExpire()) {
+      log.enqueue(lineOf(
+          "the client is closed, but the work has not returned, so its lease is left to expire"));
+    }
   }
 
   void reportEnd(HoldfastException error) {
@@ -60,7 +88,7 @@ final class LeaderLoop {
   private void serveTerms(String value, LockOptions options)
       throws HoldfastException, InterruptedException, ExecutionException {
     Objects.requireNonNull(work, "work");
-    while (true) {
+    while (!leaders.isClosing()) {
       boolean isFinished = false;
       try {
         isFinished = serveTerm(client.campaign(name, value, options), options.terms().ttlMs());
@@ -72,23 +100,29 @@ final class LeaderLoop {
         warn("the campaign failed, and will be retried: " + error.getMessage());
       }
       throwIfInterrupted();
-      if (isFinished) {
+      if (isFinished && !leaders.isClosing()) {
         return;
       }
-      if (clientScope.reason() != null) {
-        throw HoldfastException.closed();
-      }
-      Thread.sleep(PAUSE_MS);
+      leaders.pause(PAUSE_MS);
     }
+    throwIfInterrupted();
+    throw HoldfastException.closed();
   }
 
   /** Runs the work, and resigns. Returns false if the term counts as lost. */
   private boolean serveTerm(Grant grant, long ttlMs) throws ExecutionException {
-    Throwable failure = new LeaderTerm(grant, work, ttlMs, () -> warnOverdue(ttlMs)).run();
+    term = new LeaderTerm(grant, work, leaders, ttlMs, () -> warnOverdue(ttlMs));
+    Throwable failure = term.run();
+    term = null;
     // held() can't classify a failure: after a forced release, a fenced write fails before the
     // client notices the loss.
     Throwable resignError = resign(grant);
     if (failure != null) {
+      boolean isShuttingDown = Thread.currentThread().isInterrupted() || leaders.isClosing();
+      if (resignError == null && isOutage(failure) && !isShuttingDown) {
+        warn("the work failed in an outage, and will run again", failure);
+        return false;
+      }
       if (resignError == null || failure instanceof Error) {
         throw new ExecutionException(failure);
       }
@@ -102,6 +136,17 @@ final class LeaderLoop {
       warn("the resignation is unconfirmed: " + HoldfastException.describe(resignError));
     }
     return true;
+  }
+
+  /** True if the outermost HoldfastException in the chain of causes has the code unavailable. */
+  private static boolean isOutage(Throwable failure) {
+    var seen = new HashSet<Throwable>();
+    for (Throwable e = failure; e instanceof Exception && seen.add(e); e = e.getCause()) {
+      if (e instanceof HoldfastException) {
+        return hasCode(e, "unavailable");
+      }
+    }
+    return false;
   }
 
   /** Returns null if the cell confirms. Unlike Grant.close(), it waits despite an interrupt. */

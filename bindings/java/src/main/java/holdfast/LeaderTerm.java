@@ -14,10 +14,12 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * the interrupt for a loss could hide the interrupt for a shutdown.
  */
 final class LeaderTerm {
-  // Grant.lost() can be late, because one of the program's callbacks may block its thread.
-  private static final long CHECK_HELD_EVERY_MS = 100;
+  // How often to check for a closing client, and for a loss. Grant.lost() can be late, because one
+  // of the program's callbacks may block its thread.
+  private static final long CHECK_EVERY_MS = 100;
 
-  private final Grant grant;
+  final Grant grant;
+  private final Leaders leaders;
   private final long ttlMs;
   private final Runnable onOverdue;
   private final Thread worker;
@@ -25,11 +27,13 @@ final class LeaderTerm {
   private final CountDownLatch returned = new CountDownLatch(1);
   private final AtomicBoolean isLost = new AtomicBoolean();
   private volatile boolean isShuttingDown;
+  private boolean wasCallerInterrupted;
   private volatile Throwable failure;
 
   /** Calls onOverdue, which must not block, if the work hasn't returned ttlMs after a loss. */
-  LeaderTerm(Grant grant, LeaderWork work, long ttlMs, Runnable onOverdue) {
+  LeaderTerm(Grant grant, LeaderWork work, Leaders leaders, long ttlMs, Runnable onOverdue) {
     this.grant = grant;
+    this.leaders = leaders;
     this.ttlMs = ttlMs;
     this.onOverdue = onOverdue;
     worker = new Thread(() -> call(work), "holdfast-leader");
@@ -37,7 +41,7 @@ final class LeaderTerm {
 
   /** Waits for the work, and returns its failure or null. It keeps the interrupt status. */
   Throwable run() {
-    if (Thread.currentThread().isInterrupted() || !grant.held()) {
+    if (Thread.currentThread().isInterrupted() || leaders.isClosing() || !grant.held()) {
       return null;
     }
     try {
@@ -53,7 +57,7 @@ final class LeaderTerm {
       onLoss();
       awaitAfterLoss();
     }
-    if (isShuttingDown) {
+    if (wasCallerInterrupted) {
       Thread.currentThread().interrupt();
     }
     return failure;
@@ -72,14 +76,21 @@ final class LeaderTerm {
     }
   }
 
-  private boolean isWorking() {
+  boolean isWorking() {
     return returned.getCount() > 0;
+  }
+
+  boolean isWorkOnThisThread() {
+    return Thread.currentThread() == worker;
   }
 
   private void awaitBriefly() {
     try {
-      returned.await(CHECK_HELD_EVERY_MS, TimeUnit.MILLISECONDS);
+      returned.await(CHECK_EVERY_MS, TimeUnit.MILLISECONDS);
     } catch (InterruptedException shutdown) {
+      wasCallerInterrupted = true;
+    }
+    if (wasCallerInterrupted || leaders.isClosing()) {
       onShutdown();
     }
   }

@@ -86,6 +86,10 @@ public final class LockOptions {
     return mode.equals("exclusive") && names.isEmpty() && capacity == 0 && permits == 1;
   }
 
+  boolean isElection() {
+    return value != null;
+  }
+
   LockOptions forElection(String value) {
     if (!isOneExclusiveLock()) {
       throw new IllegalArgumentException("an election has one name and one leader:"
@@ -95,7 +99,7 @@ public final class LockOptions {
   }
 
   Map<String, Object> body(String name, boolean wait) {
-    if (value != null) {
+    if (isElection()) {
       return Map.of("locks", List.of(Map.of("name", name, "kind", "election")), "value", value,
           "wait", wait, "reason", reason);
     }

@@ -136,6 +136,13 @@ final class Pool {
     return deletion;
   }
 
+  /** Stops renewing a grant's session, without closing it. False if it is already closed. */
+  boolean leaveToExpire(Session session) {
+    boolean wasOpen = open.keySet().remove(session);
+    session.lease.scope.end(new LockLostException(HoldfastException.closed()));
+    return wasOpen;
+  }
+
   CompletableFuture<Void> close() {
     isClosed = true;
     List.copyOf(open.keySet()).forEach(this::discard);

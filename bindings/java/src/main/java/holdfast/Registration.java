@@ -16,11 +16,11 @@ final class Registration {
     this.work = Objects.requireNonNull(work, "work");
   }
 
-  void run(Client client, Scope clientScope, Log log, LockOptions options)
+  void run(Client client, Leaders leaders, Log log, LockOptions options)
       throws HoldfastException, InterruptedException, ExecutionException {
     // After an outage, the lost sessions count against a quota of leases until they expire.
     var loop = new LeaderLoop(
-        client, clientScope, log, key, this::serveTerm, "unavailable", "resourceExhausted");
+        client, leaders, log, key, this::serveTerm, "unavailable", "resourceExhausted");
     try {
       // Check first, or a standby would learn of its mistake only when it is needed.
       KeyLimits.checkName(key);
