@@ -53,7 +53,8 @@ class KeyStore:
 
     def force_release(self, name):
         (holder,) = self.lock(name)["holders"]
-        self.cell.change("release-force", name, "--token", holder["token"], "--reason", "a test")
+        self.cell.change("release-force", name, "--now", "--token", holder["token"],
+                         "--reason", "a test")
 
     def commit(self, put=None, delete=()):
         """Returns the new state. A gateway's threads may call it concurrently."""

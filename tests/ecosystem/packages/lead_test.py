@@ -81,7 +81,8 @@ class Elections:
 
     def force_release(self, candidates):
         for each in candidates:
-            self.cell.change("release-force", each.name, "--token", each.token, "--reason", "test")
+            self.cell.change("release-force", each.name, "--now", "--token", each.token,
+                             "--reason", "test")
 
 
 @pytest.fixture(scope="module", name="program")
