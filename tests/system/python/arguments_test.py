@@ -1,4 +1,4 @@
-"""Durations may be timedeltas, a wrong type is named, and acquire(5) causes a warning."""
+"""Durations may be timedeltas, a wrong type is named, and acquire(5) is rejected."""
 
 import asyncio
 import inspect
@@ -198,30 +198,16 @@ def test_another_argument_of_a_wrong_type_is_named(cell, argument, ask):
         ask(cell)
 
 
-ACQUIRES = """import asyncio, datetime, inspect, {package}
-async def main():
-    cell = {package}.connect(timeout=60)
-    for number, blocking in enumerate([{values}]):
-        grant = cell.lock(f"{name}/{{number}}").acquire(blocking)
-        assert await grant if inspect.isawaitable(grant) else grant
-asyncio.run(main())
-"""
-
-
-@pytest.mark.parametrize("package, line", [("holdfast", 5), ("holdfast.aio", 6)])
-@pytest.mark.parametrize("value", ["5", "0.5", "datetime.timedelta(seconds=5)"])
-def test_a_duration_in_place_of_blocking_is_reported_once(python, name, package, line, value):
-    values = f"True, False, 0, 1, 0.0, 1.0, None, {value}, {value}, 7"
-    program = python(ACQUIRES.format(package=package, values=values, name=name))
-    assert program.communicate(timeout=100)[1] == (
-        f"<string>:{line}: acquire({value}) doesn't limit the wait for '{name}/7', because the "
-        f"first argument is `blocking`. Write acquire(timeout={value})\n")
-    assert program.returncode == 0
-
-
-def test_a_duration_in_place_of_blocking_does_not_limit_the_wait(session, other, name, threads,
-                                                                 waits_for):
-    with other.lock(name):
-        waiting = threads(session.lock(name).acquire, 1e-9)
-        waits_for(name)
-    waiting.result(60).release()
+@pytest.mark.parametrize("package", [holdfast, aio])
+def test_a_duration_in_place_of_blocking_is_rejected(daemons, name, package):
+    async def main():
+        cell = package.connect(daemons.endpoints, timeout=60)
+        lock = cell.lock(name)
+        for value in 5, 0.5, -1, float("nan"), Decimal(2), Fraction(1, 2), MINUTE:
+            with pytest.raises(TypeError, match=re.escape(f"acquire(timeout={value!r})")):
+                await done(lock.acquire(value))
+        for value in True, False, 0, 1, 0.0, 1.0, None:
+            grant = await done(lock.acquire(value))
+            await done(grant.release())
+        await done(cell.close())
+    asyncio.run(main())

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
-import logging
 import numbers
 from collections.abc import Callable
 from datetime import timedelta
@@ -17,7 +15,7 @@ from holdfast._locks.holdings import Holdings
 from holdfast._locks.modes import Mode, check_mode
 from holdfast._locks.origin import Caller, GeneratorId, Origin
 from holdfast._locks.sites import this_site
-from holdfast._locks.whose import Claims, Use, noting_asker, programs_line, unclear
+from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import Duration, in_seconds, wait_ns
 from holdfast._runtime.entering import entering
@@ -41,10 +39,6 @@ __all__ = ["Grant", "Lock", "Mode", "check_mode"]
 
 # Begins an acquire. The numbers are the timeout in ns, and the agent.
 Start = Callable[[_holdfast.Request, "_holdfast.Wish", int | None, int], None]
-
-# Counts the calls like acquire(5). Only the first in a process is logged, because a program may
-# make a new lock object for each call.
-_misplaced_timeouts = itertools.count()
 
 
 class Lock(ProcessBound):
@@ -103,7 +97,7 @@ class Lock(ProcessBound):
 
         False: surely not acquired, now or later. A timeout of 0 tries, as blocking=False does:
         it never enters the queue. As with threading.Lock, the first argument is not the timeout:
-        acquire(5) means blocking=True, and logs a warning once. Write acquire(timeout=5).
+        acquire(5) raises TypeError. Write acquire(timeout=5).
         """
         grant = run(self._acquire(blocking, timeout, this_agent()))
         return grant or False
@@ -122,8 +116,6 @@ class Lock(ProcessBound):
     def _acquire(self, blocking: bool, timeout: Duration | None,
                  agent: Agent) -> Steps[Grant | None]:
         self._check_process()
-        if blocking is not True:
-            _warn_if_duration(blocking, self._name)
         attempt: Attempt[Grant] = Attempt(self._holdings, agent, self._asker,
                                           asked_in=self._asked_in)
         return attempt.or_nothing(self._obtain(attempt, blocking, timeout))
@@ -131,6 +123,8 @@ class Lock(ProcessBound):
     def _obtain(self, attempt: Attempt[Grant], blocking: bool = True,
                 timeout: Duration | None = None) -> Steps[Grant | None]:
         try:
+            if blocking is not True:
+                _reject_duration(blocking)
             if not blocking and timeout is not None:
                 raise InvalidArgument("can't specify a timeout with blocking=False")
             limit_ns = wait_ns(self._timeout if timeout is None else timeout) if blocking else 0
@@ -324,9 +318,7 @@ class Lock(ProcessBound):
         return grant
 
 
-def _warn_if_duration(blocking: object, lock: str) -> None:
-    if (blocking and blocking != 1 and isinstance(blocking, (numbers.Number, timedelta))
-            and next(_misplaced_timeouts) == 0):
-        logging.getLogger("holdfast").warning(
-            "%s: acquire(%r) doesn't limit the wait for %r, because the first argument is "
-            "`blocking`. Write acquire(timeout=%r)", programs_line()[0], blocking, lock, blocking)
+def _reject_duration(blocking: object) -> None:
+    if isinstance(blocking, (numbers.Number, timedelta)) and blocking and blocking != 1:
+        raise TypeError(f"argument 'blocking' must be True or False, not {blocking!r}: to limit "
+                        f"the wait, write acquire(timeout={blocking!r})")
