@@ -220,13 +220,12 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
 
     def _stop(self) -> None:
         with self._mutex:
-            cell, session = self._cell, self._session
+            cell = self._cell
             self._cell = self._session = None
             self._memberships.clear()
         if cell is not None:
             with _as_tooz_errors():
                 cell.close()
-        del session  # after the close, since freeing an open session counts as a loss of its locks
 
     def heartbeat(self) -> float:
         with _as_tooz_errors():

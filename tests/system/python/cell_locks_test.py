@@ -1,10 +1,10 @@
-"""Locks for the life of a program, and what becomes of a lock whose session Python frees."""
+"""Locks for the life of a program, and holds that no variable refers to."""
 
 import asyncio
 import gc
 import inspect
-import queue
 import types
+import weakref
 
 import pytest
 
@@ -130,33 +130,34 @@ else:
     assert process.communicate(timeout=LONG) == ("False False False\nTrue True\n", "")
 
 
-@pytest.mark.parametrize("in_a_cycle", [False, True])
-def test_a_freed_session_that_held_a_lock_is_a_loss(daemons, cell, name, in_a_cycle):
-    told = queue.Queue()
+@pytest.mark.parametrize("package", ["holdfast", "holdfast.aio"])
+def test_a_hold_keeps_its_session_and_cell_until_the_process_ends(python, cell, name, package):
+    process = python(f"""
+import asyncio, gc, inspect, {package}
+async def done(result):
+    return await result if inspect.isawaitable(result) else result
+async def hold():
+    new = lambda: done({package}.connect().session(ttl=600))
+    await done((await new()).lock("{name}/lock").acquire())
+    await done((await new()).acquire_all(["{name}/all"]))
+    await done((await new()).election("{name}/election").campaign())
+asyncio.run(hold())
+gc.collect()
+print(len(holdfast.connect().locks({name!r})))
+""")
+    assert process.communicate(timeout=LONG) == ("3\n", "")
+    wait_for(lambda: not cell.locks(name), "the locks are free")
 
-    def become_leader():
-        session = holdfast.connect(daemons.endpoints).session(ttl=600, on_lost=told.put)
-        session.itself = session if in_a_cycle else None
-        return session.election(name).campaign().lost
 
-    with pytest.warns(RuntimeWarning, match=rf"cell\.lock\('{name}'\)"):
-        lost = become_leader()
-        gc.collect()
-    assert isinstance(reason := told.get(timeout=LONG), holdfast.LeaseLost)
-    assert lost.result(LONG) is reason and told.empty()
-    wait_for(lambda: not cell.locks(name), "the lock is free")
-
-
-def test_python_shows_that_warning_by_default_and_only_for_a_loss(python, name):
-    out, err = python(f"""
-import holdfast
-cell = holdfast.connect()
-cell.session().lock("{name}/lost").try_acquire()
-cell.session(on_lost=print).lock("{name}/released").acquire().release()
-kept = cell.session(on_lost=print).lock("{name}/kept").acquire()
-""").communicate(timeout=LONG)
-    assert out == "" and err.count("Warning") == 1
-    assert err.startswith("<string>:4: RuntimeWarning") and f"{name}/lost" in err
+@pytest.mark.parametrize("ending", ["release", "close"])
+def test_a_session_is_freed_once_it_holds_nothing(cell, name, ending):
+    session = cell.session(ttl=600)
+    grant, lease, find = session.lock(name).acquire(), session.lease, weakref.ref(session)
+    (grant.release if ending == "release" else session.close)()
+    del session, grant
+    gc.collect()
+    assert find() is None
+    wait_for(lambda: lease not in [each.lease for each in cell.leases()], "the lease is closed")
 
 
 @pytest.mark.parametrize("source", ["cell", "session"])

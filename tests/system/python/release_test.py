@@ -7,7 +7,6 @@ import threading
 import pytest
 
 import holdfast
-from cell import wait_for
 
 
 def test_releasing_what_is_not_held_is_not_held(session, name):
@@ -102,7 +101,7 @@ def test_a_grant_can_be_the_body_s_own(session, other, name):
     assert not grant.held and other.lock(name).try_acquire()
 
 
-def test_a_hold_lasts_though_nobody_refers_to_it_as_long_as_its_session(cell, name):
+def test_a_hold_lasts_though_nobody_refers_to_it_or_to_its_session(cell, name):
     """A lock that goes because a name went out of scope would be lost without a word."""
     session = cell.session()
     names = [name, name + "/all", name + "/led"]
@@ -112,10 +111,9 @@ def test_a_hold_lasts_though_nobody_refers_to_it_as_long_as_its_session(cell, na
     gc.collect()
     assert [lock.name for lock in cell.locks(name)] == names
     session.renew()
-    with pytest.warns(RuntimeWarning, match=name):
-        del session
-        gc.collect()
-    wait_for(lambda: not cell.locks(name), "the session closed its lease")
+    del session
+    gc.collect()
+    assert [lock.name for lock in cell.locks(name)] == names
 
 
 def test_a_hold_that_somebody_else_ended_was_lost(session, daemons, name):

@@ -9,7 +9,7 @@ import contextlib
 import warnings
 import weakref
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from holdfast import _holdfast
 from holdfast._locks.whose import Claim
@@ -39,20 +39,19 @@ class _WhileHeld(dict[_holdfast.Grant, V]):
         self[native] = value
 
 
-class _Hold(NamedTuple):
-    lock: str
-    claim: weakref.ref[Claim]
+# A hold keeps its session and its cell open, even if the program drops all references to them.
+_anchors: _WhileHeld[Holdings] = _WhileHeld()
 
 
 class Holdings(ProcessBound):
-    """The base of Session. Locks and grants keep it alive, and it keeps its cell open."""
+    """The base of Session. Locks, grants and holds keep it alive, and it keeps its cell open."""
 
     _suspensions: _holdfast.Suspensions | None = None  # only a session with ride_out has them
 
     def __init__(self, cell: Connection) -> None:
         super().__init__()
         self._cell = cell
-        self._holds: _WhileHeld[_Hold] = _WhileHeld()
+        self._holds: _WhileHeld[weakref.ref[Claim]] = _WhileHeld()
         self._losses: set[Loss] = set()  # the unresolved `lost` futures
         # Empty until the holdings end. Then the first entry is the error, or None after a close.
         self._ends: list[Error | None] = []
@@ -65,19 +64,27 @@ class Holdings(ProcessBound):
         return 0 if self._suspensions is None else self._suspensions.count
 
     def _keep(self, claim: Claim) -> None:
-        find = weakref.ref(claim, _reminder(claim._native, claim._lock))
-        self._holds.add(claim._native, _Hold(claim._lock, find))
+        self._holds.add(claim._native, self._refer_to(claim))
+        _anchors.add(claim._native, self)
+
+    def _refer_to(self, claim: Claim) -> weakref.ref[Claim]:
+        return weakref.ref(claim, _reminder(claim._native, claim._lock))
 
     def _forget(self, native: _holdfast.Grant) -> None:
         self._holds.pop(native, None)
+        _anchors.pop(native, None)
+
+    def _drop_anchors(self) -> None:
+        for native in list(self._holds):
+            _anchors.pop(native, None)
 
     def _has_passed_on(self, cycle: Sequence[CycleStep], agent: Agent) -> bool:
         """Whether the cycle may be a false deadlock: its last grant is no longer the caller's."""
         if not cycle or cycle[-1].token == 0:
             return False
-        for native, hold in self._holds.copy().items():
+        for native, find_claim in self._holds.copy().items():
             if native.token == cycle[-1].token:
-                claim = hold.claim()
+                claim = find_claim()
                 return claim is not None and not claim._is_in_way_of(agent)
         return True  # the receiver has released it meanwhile
 
@@ -95,12 +102,9 @@ class Holdings(ProcessBound):
     def _settle_all(self, lost_reason: Error | None) -> None:
         """Ends the holdings, and resolves all `lost` futures. The reason is None after a close."""
         self._ends.append(lost_reason)
+        self._drop_anchors()
         for loss in list(self._losses):
             loss.settle(lost_reason)
-
-
-# A hold from Cell.lock() keeps its cell open, even if the program drops all references to it.
-_anchors: _WhileHeld[CellHoldings] = _WhileHeld()
 
 
 class CellHoldings(Holdings):
@@ -109,13 +113,8 @@ class CellHoldings(Holdings):
     def _check_process(self) -> None:
         self._cell._check_process()  # reconnects in a forked child
 
-    def _keep(self, claim: Claim) -> None:
-        self._holds.add(claim._native, _Hold(claim._lock, weakref.ref(claim)))
-        _anchors.add(claim._native, self)
-
-    def _forget(self, native: _holdfast.Grant) -> None:
-        super()._forget(native)
-        _anchors.pop(native, None)
+    def _refer_to(self, claim: Claim) -> weakref.ref[Claim]:
+        return weakref.ref(claim)
 
 
 def _reminder(native: _holdfast.Grant, lock: str) -> Callable[[object], None]:

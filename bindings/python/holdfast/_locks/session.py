@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import warnings
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
@@ -24,7 +23,6 @@ from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.connection import Connection
 from holdfast._runtime.durations import Duration, milliseconds, wait_ns
 from holdfast._runtime.errors import Error, InvalidArgument, LeaseLost, failures_about, with_cause
-from holdfast._runtime.events import tell_from_finalizer
 from holdfast._runtime.keys import Bytes
 from holdfast._runtime.steps import (
     Steps,
@@ -40,16 +38,10 @@ from holdfast._runtime.steps import (
 if TYPE_CHECKING:
     from types import TracebackType
 
-_MAX_NAMED = 10  # locks in one warning
-
-# By the id of a session. If Python collected a session together with its cell, the cell might be
-# closed first, and the session could not tell what it had held.
-_cells: dict[int, Connection] = {}
-
 
 class Session(Holdings):
-    """Made by Cell.session(). Ends its lease when it is closed, or when nobody refers any more to
-    it or to a lock or grant of it. A lock that it holds then is lost, with a RuntimeWarning.
+    """Made by Cell.session(). Ends its lease when it is closed, or when it holds no lock and
+    nothing refers to it any more.
     """
 
     _native: _holdfast.Session  # once it is open
@@ -77,22 +69,6 @@ class Session(Holdings):
                 ride_out_ms, events.queue, key, self._lost_callback is not None))
             if ride_out_ms:
                 self._suspensions = self._native.count_suspensions(events.queue, key)
-        _cells[id(self)] = self._cell
-
-    def __del__(self, cells: dict[int, Connection] = _cells) -> None:
-        if cells.pop(id(self), None) is None:
-            return
-        names = sorted({hold.lock for native, hold in self._holds.items() if not native.over})
-        if not names:
-            return
-        more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
-        message = (f"Python freed the session that held {', '.join(map(repr, names[:_MAX_NAMED]))}"
-                   f"{more}, so the lock is lost: write cell.lock({names[0]!r}), or keep the "
-                   "session in a variable")
-        self._native.close()
-        if self._lost_callback is not None or self._losses:
-            tell_from_finalizer(self, LeaseLost(message, lock=names[0]))
-        warnings.warn(message, RuntimeWarning, stacklevel=2)
 
     @property
     def lease(self) -> str:

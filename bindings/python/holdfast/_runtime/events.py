@@ -11,7 +11,6 @@ import functools
 import itertools
 import logging
 import sys
-import threading
 import weakref
 from collections.abc import Callable, Generator, MutableMapping
 from concurrent.futures import Future, InvalidStateError
@@ -33,8 +32,6 @@ if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
 _log = logging.getLogger("holdfast")
-
-_FINALIZER_PATIENCE_S = 1.0
 
 
 class Loss(Future[Error]):
@@ -160,15 +157,6 @@ class Events:
 
     def close(self) -> None:
         self.queue.close()
-
-
-def tell_from_finalizer(listener: Listener, reason: Error) -> None:
-    """On another thread: the code that a finalizer interrupts may have a callback's mutex."""
-    thread = green.thread_or_greenlet(lambda: listener._on_lost(reason), "holdfast-events")
-    with contextlib.suppress(RuntimeError):  # the process may start no thread
-        thread.start()
-        if isinstance(thread, threading.Thread):
-            thread.join(_FINALIZER_PATIENCE_S)
 
 
 def _next(queue: _holdfast.Events) -> _holdfast.NewsRow | None:
