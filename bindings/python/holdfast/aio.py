@@ -90,13 +90,11 @@ class Cell(Facade[holdfast.Cell]):
                    stop: asyncio.Event | None = None, ttl: Duration = 10.0) -> None:
         """Like holdfast.Cell.lead(), but awaits `work(grant)`, in a new task for each term.
 
-        A loss cancels the work once, and so does setting `stop` to shut down. A library can swallow
-        that cancellation, so the work must loop on `grant.should_stop`. After a shutdown, lead()
-        waits for the work, resigns and returns. Cancelling the calling task is a shutdown too,
-        after which lead() raises CancelledError.
-
-        Always pass `stop`. Without it, the work runs in the calling task, where should_stop doesn't
-        report a shutdown, and a library that leaves Task.cancelling() raised ends lead().
+        A loss cancels the work once, and so does a shutdown by `stop` or close(). A library can
+        swallow that cancellation, so the work must loop on `grant.should_stop`. After a shutdown,
+        lead() waits for the work, resigns and returns. Cancelling the calling task is a shutdown
+        too, after which lead() raises CancelledError. If the wait for `stop` fails, as with an
+        event of another loop, lead() shuts down and raises that error.
         """
         await lead(self._inner._candidate(name, value, ttl, stop), work, stop)
 
@@ -137,7 +135,7 @@ class Cell(Facade[holdfast.Cell]):
     quotas = awaited(holdfast.Cell.quotas)
 
     async def close(self) -> None:
-        """Closes all sessions and the connection. It is idempotent."""
+        """Like holdfast.Cell.close(). Cancelling it ends its wait for the work of lead()."""
         await drive(self._inner._close_aside())
 
     def __await__(self) -> Generator[Any, None, Cell]:

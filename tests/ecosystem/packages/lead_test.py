@@ -174,9 +174,7 @@ def test_a_loss_does_not_hide_a_shutdown(elections):
     leaders.send("return")
     leaders.expect_shutdown()
     elections.check_vacant()
-    ambiguous = leaders.of("asyncio-without-stop")
-    ambiguous.expect_final_warning("pass stop=asyncio.Event()")
-    Candidates(each for each in leaders if each not in ambiguous).expect_final_warning(None)
+    leaders.expect_final_warning(None)
 
 
 def test_a_shutdown_after_a_lost_term_starts_no_work(elections):

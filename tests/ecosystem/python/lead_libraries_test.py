@@ -58,7 +58,7 @@ class Service:
     """Its work uses a library, and loses its first term. The second term sets `stop`."""
 
     def __init__(self, use):
-        self.use, self.stop, self.terms, self.has_leaked = use, asyncio.Event(), 0, False
+        self.use, self.stop, self.terms = use, asyncio.Event(), 0
 
     async def lead(self, endpoints, name, has_stop):
         async def work(grant):
@@ -67,7 +67,6 @@ class Service:
                 self.stop.set()
                 return
             await self.use("http://%s:%d/" % server.sockets[0].getsockname())
-            self.has_leaked = asyncio.current_task().cancelling() > 0
             assert not grant.should_stop
             await cell.force_release(name, grant.token, "a test")
             await asyncio.Event().wait()
@@ -81,26 +80,17 @@ class Service:
 
 
 @LIBRARIES
-def test_with_stop_a_loss_is_followed_by_a_new_term(local, name, caplog, use):
+@pytest.mark.parametrize("has_stop", [True, False])
+def test_a_loss_is_followed_by_a_new_term(local, name, caplog, use, has_stop):
     service = Service(use)
-    assert asyncio.run(service.lead(local.endpoints, name, has_stop=True)) is None
+    assert asyncio.run(service.lead(local.endpoints, name, has_stop)) is None
     assert service.terms == 2
-    assert "the work failed" not in caplog.text and "campaign again" not in caplog.text
-
-
-@LIBRARIES
-def test_without_stop_a_loss_that_looks_like_a_shutdown_is_logged(local, name, caplog, use):
-    service = Service(use)
-    outcome = asyncio.run(service.lead(local.endpoints, name, has_stop=False))
-    # Debian 12's versions all leave Task.cancelling() raised. Later ones may not.
-    assert (outcome, service.terms) == (("cancelled", 1) if service.has_leaked else (None, 2))
-    assert caplog.text.count("pass stop=asyncio.Event()") == service.has_leaked
     assert "the work failed" not in caplog.text
-    print("Task.cancelling() was left raised:", service.has_leaked)
+    assert caplog.text.count("campaign again") == (not has_stop)  # the second term's work returns
 
 
 @pytest.mark.parametrize("has_stop, event", [
-    (True, "loss"), (True, "stop"), (True, "cancel"), (False, "loss")])
+    (True, "loss"), (True, "stop"), (True, "cancel"), (False, "loss"), (False, "cancel")])
 def test_should_stop_ends_work_that_takes_a_backlog_with_wait_for(local, name, has_stop, event):
     async def main():
         stop, started, ended = asyncio.Event(), asyncio.Future(), asyncio.Event()

@@ -1,4 +1,4 @@
-"""asyncio's lead() with `stop`, where the work has its own task."""
+"""asyncio's lead(): how a shutdown and a loss reach the work's task."""
 
 import asyncio
 import contextvars
@@ -168,6 +168,116 @@ async def test_stop_ends_a_campaign_during_an_outage(stop, caplog):
 async def test_a_threading_event_is_rejected(connection, name):
     with pytest.raises(TypeError, match="must be an asyncio.Event, not threading.Event"):
         await connection.lead(name, b"", never, stop=threading.Event())
+
+
+@pytest.mark.parametrize("is_standby", [False, True])
+def test_an_event_of_an_earlier_loop_is_reported(connection, name, stop, is_standby, caplog):
+    async def bind():
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(stop.wait(), 0.01)
+
+    async def main():
+        async with connection.session() as rival, asyncio.timeout(PATIENCE_S):
+            if is_standby:
+                await rival.election(name).campaign()
+            with pytest.raises(RuntimeError, match="different event loop"):
+                await connection.lead(name, b"", never, stop=stop)
+    asyncio.run(bind())
+    asyncio.run(main())
+    assert caplog.text.count("won't campaign again") == 1
+
+
+@in_loop
+async def test_a_wait_for_stop_that_fails_in_a_term_stops_the_work_first(connection, name, work):
+    class BrokenEvent(asyncio.Event):
+        async def wait(self):
+            await work.grants.get()
+            raise OSError("planted failure")
+    leading = asyncio.create_task(connection.lead(name, b"", work, stop=BrokenEvent()))
+    await work.expect_one_cancellation()
+    assert (await connection.describe(name)).holders
+    work.may_return.set()
+    with pytest.raises(OSError, match="planted failure"):
+        await leading
+    assert not (await connection.describe(name)).holders
+
+
+@in_loop
+async def test_without_stop_a_cancellation_of_the_caller_sets_should_stop(connection, name, work):
+    leading = asyncio.create_task(connection.lead(name, b"", work))
+    await work.grants.get()
+    leading.cancel()
+    await work.expect_one_cancellation()
+    work.may_return.set()
+    await asyncio.wait([leading])
+    assert leading.cancelled()
+
+
+@pytest.mark.parametrize("order", [["close"], ["close", "stop"], ["stop", "close"]], ids=str)
+@in_loop
+async def test_closing_is_a_shutdown_and_cancels_once(lead, work, stop, connection, order):
+    leading = lead(work)
+    grant = await work.grants.get()
+    for step in order:
+        if step == "stop":
+            stop.set()
+        else:
+            closing = asyncio.create_task(connection.close())
+        await asyncio.sleep(SEVERAL_POLLS_S)
+    await work.expect_one_cancellation()
+    assert grant.held and not closing.done()
+    work.may_return.set()
+    await closing
+    (outcome,) = await asyncio.gather(leading, return_exceptions=True)
+    assert outcome is None if "stop" in order else isinstance(outcome, holdfast.Unavailable)
+
+
+@in_loop
+async def test_closing_does_not_cancel_the_checkpoint_of_busy_work(lead, connection, local, name):
+    started = asyncio.Event()
+
+    async def work(grant):
+        started.set()
+        try:
+            while not grant.should_stop:
+                await asyncio.sleep(0)
+        finally:
+            await asyncio.sleep(SEVERAL_POLLS_S)
+            await connection.put(name, b"checkpoint", guard=grant)
+    leading = lead(work)
+    await started.wait()
+    await connection.close()
+    with pytest.raises(holdfast.Unavailable, match="closed"):
+        await leading
+    with holdfast.connect(local.endpoints) as cell:
+        assert cell.get(name).value == b"checkpoint" and not cell.describe(name).holders
+
+
+@in_loop
+async def test_a_cancelled_close_does_not_resign(lead, work, connection, local, name):
+    leading = lead(work)
+    grant = await work.grants.get()
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(connection.close(), SEVERAL_POLLS_S)
+    assert not grant.held
+    work.may_return.set()
+    with pytest.raises(holdfast.Unavailable, match="closed"):
+        await leading
+    await connection.close()
+    with holdfast.connect(local.endpoints) as cell:
+        assert cell.describe(name).holders
+
+
+@in_loop
+async def test_work_may_close_its_own_client(lead, connection, local, name):
+    async def work(grant):
+        await connection.close()
+        assert grant.should_stop and grant.held
+        await asyncio.Event().wait()
+    with pytest.raises(holdfast.Unavailable, match="closed"):
+        await lead(work)
+    with holdfast.connect(local.endpoints) as cell:
+        assert not cell.describe(name).holders
 
 
 @in_loop

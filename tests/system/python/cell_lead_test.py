@@ -131,7 +131,7 @@ def test_ctrl_c_withdraws_a_standby_and_resigns_a_leader(python, cell, name, wai
     assert not cell.describe(name).holders
 
 
-def test_the_work_runs_in_the_caller_and_no_thread_starts(cell, daemons, name):
+def test_the_work_runs_in_the_calling_thread_and_no_thread_starts(cell, daemons, name):
     seen = []
 
     def note(*_):
@@ -139,7 +139,7 @@ def test_the_work_runs_in_the_caller_and_no_thread_starts(cell, daemons, name):
 
     async def main():
         async def work(_):
-            assert asyncio.current_task() is caller
+            assert asyncio.current_task() is not caller
             note()
         caller = asyncio.current_task()
         async with aio.connect(daemons.endpoints) as connection:
@@ -165,7 +165,7 @@ def test_a_loss_leaves_the_task_uncancelled(aio_lead, cell, name):
     assert len(tokens) == 2
 
 
-def test_a_task_group_in_its_own_task_may_fail_after_a_loss(aio_lead, cell, name):
+def test_a_task_group_may_fail_after_a_loss(aio_lead, cell, name):
     tokens = []
 
     async def write(grant):
@@ -177,5 +177,71 @@ def test_a_task_group_in_its_own_task_may_fail_after_a_loss(aio_lead, cell, name
     async def work(grant):
         async with asyncio.TaskGroup() as group:
             group.create_task(write(grant))
-    aio_lead(lambda grant: asyncio.create_task(work(grant)), ttl=600)
+    aio_lead(work, ttl=600)
+    assert len(tokens) == 2
+
+
+OUTAGES = [holdfast.Unavailable("planted"), holdfast.Timeout("planted"),
+           ExceptionGroup("planted", [holdfast.Unavailable(), holdfast.Timeout()])]
+OTHER_FAILURES = [ConnectionError(), TimeoutError(), holdfast.LockTimeout(), holdfast.Conflict(),
+                  ExceptionGroup("mixed", [holdfast.Unavailable(), OSError()])]
+
+
+@pytest.fixture(name="lead", params=["threads", "asyncio"])
+def fixture_lead(request, cell, aio_lead, name):
+    """Runs a function as the work of either form. Its argument is the `stop` event."""
+    def lead(function):
+        if request.param == "threads":
+            stop = threading.Event()
+            return cell.lead(name, b"", lambda *_: function(stop), stop=stop)
+
+        async def work(_):
+            function(event)
+        event = asyncio.Event()
+        return aio_lead(work, stop=event)
+    return lead
+
+
+def test_work_that_fails_with_an_outage_gets_a_new_term(lead, caplog):
+    failures = list(OUTAGES)
+
+    def work(stop):
+        if failures:
+            raise failures.pop(0)
+        stop.set()
+    lead(work)
+    assert [record.exc_info[1] for record in caplog.records if record.exc_info] == OUTAGES
+    assert "won't campaign again" not in caplog.text
+
+
+@pytest.mark.parametrize("failure", OTHER_FAILURES, ids=repr)
+def test_other_failures_end_lead(lead, failure):
+    def work(_):
+        raise failure
+    with pytest.raises(type(failure)):
+        lead(work)
+
+
+def test_an_outage_that_fails_the_cleanup_of_a_shutdown_is_raised(lead):
+    def work(stop):
+        stop.set()
+        raise holdfast.Unavailable("planted")
+    with pytest.raises(holdfast.Unavailable, match="planted"):
+        lead(work)
+
+
+def test_a_service_survives_an_outage_that_is_shorter_than_its_ttl(local, name):
+    stop, tokens = threading.Event(), []
+
+    def work(grant, _):
+        tokens.append(grant.token)
+        if len(tokens) > 1:
+            return stop.set()
+        local.pause(1)
+        try:
+            return cell.put(name, b"plan", guard=grant)
+        finally:
+            local.resume(1)
+    with holdfast.connect(local.endpoints, timeout=2) as cell:
+        cell.lead(name, b"", work, stop=stop, ttl=600)
     assert len(tokens) == 2

@@ -10,7 +10,8 @@ import holdfast
 from holdfast._aio.lock import Grant, facade_of
 from holdfast._aio.steps import drive
 from holdfast._locks.lead import Candidate, poll_interval
-from holdfast._runtime.agent import awaiting_agent
+from holdfast._locks.terms import Term
+from holdfast._runtime.agent import awaiting_agent, this_task
 
 Work = Callable[[Grant], Awaitable[object]]
 
@@ -21,7 +22,8 @@ async def lead(candidate: Candidate, work: Work, stop: asyncio.Event | None) -> 
         if stop is not None and not isinstance(stop, asyncio.Event):
             raise TypeError("argument 'stop' must be an asyncio.Event, not "
                             f"{type(stop).__module__}.{type(stop).__name__}")
-        await _serve_terms(candidate, work, stop)
+        with _shutting_down_at(stop, candidate):
+            await _serve_terms(candidate, work)
     except BaseException as error:
         if error is candidate.failure or not isinstance(error, asyncio.CancelledError):
             candidate.report_end(error)
@@ -29,20 +31,43 @@ async def lead(candidate: Candidate, work: Work, stop: asyncio.Event | None) -> 
     candidate.report_end(None)
 
 
-async def _serve_terms(candidate: Candidate, work: Work, stop: asyncio.Event | None) -> None:
+@contextlib.contextmanager
+def _shutting_down_at(stop: asyncio.Event | None, candidate: Candidate) -> Iterator[None]:
+    """If the wait for `stop` fails, that shuts down too, and the block then raises its error."""
+    failure: Exception | None = None
+
+    async def wait(event: asyncio.Event) -> None:
+        # Polling would often cancel the cleanup of work that has already seen should_stop.
+        nonlocal failure
+        try:
+            await event.wait()
+        except Exception as raised:
+            failure = raised
+        candidate.shut_down()
+
+    stopper = None if stop is None else asyncio.create_task(wait(stop), name="holdfast-stop")
+    try:
+        yield
+    finally:
+        if stopper is not None:
+            stopper.cancel()
+    if failure is not None:
+        raise failure
+
+
+async def _serve_terms(candidate: Candidate, work: Work) -> None:
     while not candidate.is_stopped():
         try:
             grant = await drive(candidate.campaign(awaiting_agent()))
-            if grant is not None and await _serve_term(candidate, grant, work, stop):
+            if grant is not None and await _serve_term(candidate, grant, work):
                 return
         finally:
             await drive(candidate.close_session())
         await drive(candidate.pause())
 
 
-async def _serve_term(candidate: Candidate, grant: holdfast.Grant, work: Work,
-                      stop: asyncio.Event | None) -> bool:
-    """Runs the work, and resigns. Returns False if the term counts as lost."""
+async def _serve_term(candidate: Candidate, grant: holdfast.Grant, work: Work) -> bool:
+    """Runs the work, and resigns. Returns whether lead() is to return."""
     caller = asyncio.current_task()
     assert caller is not None
     count_cancellations = caller.cancelling
@@ -52,69 +77,60 @@ async def _serve_term(candidate: Candidate, grant: holdfast.Grant, work: Work,
         """Stays true if the work swallows the CancelledError."""
         return count_cancellations() > earlier_cancellations
 
+    term = candidate.begin_term()
+    grant._is_shutting_down = lambda: candidate.is_shutting_down() or is_cancelled()
     with candidate.warning_if_overdue(grant):
-        if stop is None:
-            # should_stop ignores is_cancelled(), which the work's libraries can make true here.
-            failure = await _run_in_caller(grant, work) if grant.held else None
-        else:
-            grant._is_shutting_down = lambda: candidate.is_stopped() or is_cancelled()
-            failure = await _run_in_own_task(candidate, grant, work, stop, is_cancelled)
+        failure = await _run_work(term, grant, work, is_cancelled)
     was_cancelled = is_cancelled()
     if isinstance(failure, asyncio.CancelledError) and (was_cancelled or grant.should_stop):
         failure = None
     is_finished = await drive(candidate.resign(grant, failure))
-    if not was_cancelled:
-        return is_finished
-    if stop is None and not is_finished and not candidate.is_closed():
-        candidate.warn("lead() has ended after a loss, and won't campaign again, because its task "
-                       "appears to be cancelled. Some libraries leave that state behind: pass "
-                       "stop=asyncio.Event() to run the work in its own task")
-    raise asyncio.CancelledError
+    if was_cancelled:
+        raise asyncio.CancelledError
+    return is_finished
 
 
-async def _run_in_caller(grant: holdfast.Grant, work: Work) -> BaseException | None:
-    """Returns what the work raised. A timeout cancels it, and then withdraws that cancellation."""
+async def _run_work(term: Term, grant: holdfast.Grant, work: Work,
+                    is_cancelled: Callable[[], bool]) -> BaseException | None:
+    """Returns what the work raised. A loss cancels its task once, and so does a shutdown."""
     loop = asyncio.get_running_loop()
-    async with asyncio.timeout(None) as timeout:
-        with _on_loss(grant, lambda: timeout.reschedule(loop.time())):
-            try:
-                await work(facade_of(grant))
-            except (Exception, asyncio.CancelledError) as failure:
-                return failure
-    return None
-
-
-async def _run_in_own_task(candidate: Candidate, grant: holdfast.Grant, work: Work,
-                           stop: asyncio.Event,
-                           is_cancelled: Callable[[], bool]) -> BaseException | None:
-    """Returns what the work raised. A loss cancels its task once, and so does `stop`."""
     failure: BaseException | None = None
+    was_woken = False
 
     async def call_work() -> None:
         nonlocal failure
+        term.worker = awaiting_agent().owner
         try:
             if not grant.should_stop:
                 await work(facade_of(grant))
         except BaseException as raised:  # SystemExit would stop the loop before the resignation
             failure = raised
 
-    async def cancel_when_stopped() -> None:
-        # Polling would often cancel the cleanup of work that has already seen should_stop.
-        await stop.wait()
-        candidate.shut_down()
-        if not is_cancelled():  # that cancellation was passed on, and the work may be cleaning up
+    def cancel_once() -> None:
+        nonlocal was_woken
+        # The caller's cancellation was passed on, and the work may be cleaning up.
+        if not was_woken and not is_cancelled():
             worker.cancel()
+        was_woken = True
+
+    def wake() -> None:
+        task = this_task()
+        if task is not None and task.get_loop() is loop:
+            cancel_once()  # before the work can see should_stop, and begin its cleanup
+        else:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(cancel_once)
 
     worker = asyncio.create_task(call_work(), name="holdfast-leader")
-    stopper = asyncio.create_task(cancel_when_stopped(), name="holdfast-stop")
+    term.wake = wake
+    if grant.held and grant.should_stop:  # an eager task has started before `wake` was set
+        cancel_once()
     try:
         with _on_loss(grant, worker.cancel):
             await worker  # passes the caller's cancellations on, and returns only once it is done
     except asyncio.CancelledError as cancelled:  # the work hadn't started, or had already ended
         if failure is None:
             failure = cancelled
-    finally:
-        stopper.cancel()
     if failure is None or isinstance(failure, Exception | asyncio.CancelledError):
         return failure
     raise failure

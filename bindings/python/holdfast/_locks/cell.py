@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import logging
 import os
@@ -19,17 +20,28 @@ from holdfast._locks.lead import Candidate, Ending, StopEvent, lead
 from holdfast._locks.lock import Lock
 from holdfast._locks.modes import Mode, check_count, lock_wish, semaphore_wish
 from holdfast._locks.session import Session
+from holdfast._locks.terms import Terms
 from holdfast._locks.whose import programs_line
+from holdfast._recipes.put_back import finish_put_backs
 from holdfast._runtime import green
 from holdfast._runtime.connection import Connection
-from holdfast._runtime.durations import Duration, milliseconds
+from holdfast._runtime.durations import Deadline, Duration, milliseconds
 from holdfast._runtime.errors import Error, InvalidArgument, failures_about
 from holdfast._runtime.events import Events
 from holdfast._runtime.exit import close_at_exit
 from holdfast._runtime.keys import as_text
 from holdfast._runtime.log import Log
-from holdfast._runtime.process import is_fork_server
-from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run, steps_of
+from holdfast._runtime.process import host_allows_threads, is_fork_server
+from holdfast._runtime.steps import (
+    CLOSE_WAIT_S,
+    Steps,
+    answer,
+    blocking,
+    confirmed,
+    is_stopping,
+    run,
+    steps_of,
+)
 from holdfast._runtime.tls import TLS, Identity, file_names, identity
 from holdfast._runtime.values import (
     CellStatus,
@@ -86,6 +98,7 @@ class Cell(Connection):
                           file_names(tls), tls is not None and tls.key_may_be_readable)
         self._makes_locks = False
         self._made_at = None if endpoints else programs_line()[0]  # for pytest_holdfast
+        self._terms = Terms()
         # At most one. Weak, because it refers to the cell.
         self._holdings = weakref.WeakValueDictionary[None, CellHoldings]()
         self._connect()
@@ -217,8 +230,9 @@ class Cell(Connection):
         returns after a shutdown, or when the work has returned without a loss.
 
         The work's exception is raised if the cell confirms the resignation. Otherwise it is logged,
-        and counts as a loss. SystemExit and KeyboardInterrupt always resign and propagate. Closing
-        this Cell resigns immediately, and lead() raises Unavailable once the work has returned.
+        and counts as a loss. So do Unavailable and Timeout, except during a shutdown. SystemExit
+        and KeyboardInterrupt always resign and propagate. Closing this Cell shuts lead() down too,
+        but it then raises Unavailable.
 
         It logs a warning if it ends for any reason other than a shutdown or a closed Cell, and if
         the work hasn't returned `ttl` after a loss.
@@ -228,7 +242,7 @@ class Cell(Connection):
     def _candidate(self, name: str, value: bytes, ttl: Duration,
                    stop: StopEvent | None) -> Candidate:
         open_session = functools.partial(steps_of(Cell.session), self)
-        return Candidate(self, open_session, name, value, ttl, stop)
+        return Candidate(self, self._terms, open_session, name, value, ttl, stop)
 
     @blocking
     def whoami(self) -> Steps[Identity]:
@@ -313,11 +327,60 @@ class Cell(Connection):
             return cell_status((yield from answer(self._native.status())))
 
     def close(self) -> None:
-        """Closes all sessions and the connection. Twice is fine."""
-        if not green.has_hub():
-            self._close_now()
-        else:
+        """Shuts lead() down, and then closes all sessions and the connection. Twice is fine.
+
+        The Cell keeps working for up to 10 s, until the work of each lead() has returned. If some
+        work is still running then, its lease is left to expire. Inside the work, or in a signal
+        handler on its thread, close() returns immediately and continues in the background.
+        """
+        if green.has_hub():
             run(self._close_aside())
+        elif not self._close_in_background(blocks_thread=True):
+            winding_down = self._wind_down(blocks_thread=True)
+            try:
+                run(winding_down)
+            finally:
+                self._close_now()
+
+    def _close_in_background(self, blocks_thread: bool) -> bool:
+        """Returns True if the caller would wait for itself, and a thread or greenlet takes over."""
+        if not self._terms.need_caller(blocks_thread):
+            return False
+        self._shut_down_leads()
+        if green.is_patched():
+            green.spawn(self.close)
+            return True
+        if host_allows_threads():
+            with contextlib.suppress(RuntimeError):  # at the thread limit
+                threading.Thread(target=self.close, name="holdfast-close", daemon=True).start()
+                return True
+        return False
+
+    def _shut_down_leads(self) -> None:
+        self._follow_fork()
+        self._is_closing = True
+        self._terms.wake()
+
+    def _wind_down(self, blocks_thread: bool) -> Steps[None]:
+        """Shuts lead() down at once. The steps wait for whatever still needs the connection."""
+        self._shut_down_leads()
+        deadline, stops = Deadline(CLOSE_WAIT_S), is_stopping()
+
+        def put_back(stops: bool) -> Steps[None]:
+            return finish_put_backs([each._put_backs for each in list(self._sessions)
+                                     if each.alive], stops)
+
+        def steps() -> Steps[None]:
+            with failures_about():
+                try:
+                    yield from self._terms.wait(deadline, blocks_thread)
+                except BaseException as raised:
+                    if not isinstance(raised, GeneratorExit):
+                        yield from put_back(stops=True)
+                    raise
+                yield from put_back(stops)
+
+        return steps()
 
     def _close_now(self, *, flush_log: bool = True) -> None:
         """Stops the calling thread, for a second or so if the cell doesn't answer."""
@@ -330,18 +393,27 @@ class Cell(Connection):
             self._log.close(wait=flush_log)
 
     def _close_aside(self) -> Steps[None]:
-        alive = self._begin_closing()
+        if self._close_in_background(blocks_thread=False):
+            return
+        winding_down = self._wind_down(blocks_thread=False)
+        alive: list[Holdings] = []
         try:
             with failures_about():
-                yield from confirmed(self._native.close_aside())
+                try:
+                    yield from winding_down
+                finally:
+                    alive = self._begin_closing()
+                    closed = self._native.close_aside()
+                yield from confirmed(closed)
         finally:
             self._end_closing(alive)
             self._log.close(wait=False)
 
     def _begin_closing(self) -> list[Holdings]:
-        self._follow_fork()
-        self._is_closing = True
-        return [each for each in (*self._sessions, *self._holdings.values()) if not each._is_over]
+        self._shut_down_leads()
+        alive = [each for each in (*self._sessions, *self._holdings.values()) if not each._is_over]
+        self._terms.abandon()
+        return alive
 
     def _end_closing(self, alive: list[Holdings]) -> None:
         for holdings in alive:

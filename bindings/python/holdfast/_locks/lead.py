@@ -10,16 +10,16 @@ import time
 from collections.abc import Callable
 from typing import Protocol
 
-from holdfast import _holdfast
 from holdfast._locks import lead_warnings
 from holdfast._locks.grant import Grant
 from holdfast._locks.session import Session
+from holdfast._locks.terms import Term, Terms
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.connection import Connection
 from holdfast._runtime.durations import Deadline, Duration, in_seconds, milliseconds, wait_ns
 from holdfast._runtime.errors import Error, LeaseLost, NotHeld, Timeout, Unavailable, failures_about
 from holdfast._runtime.keys import as_bytes, as_text
-from holdfast._runtime.steps import Steps, T, Wait, run
+from holdfast._runtime.steps import Steps, T, Wait, run, sleep
 
 # The stop event is polled, because a signal handler's set() can deadlock with wait(). The grant is
 # polled, because Grant.lost needs a thread.
@@ -59,7 +59,7 @@ class Ending:
         while not self.is_set():
             if (left := deadline.left) == 0:
                 return False
-            run(_sleep(min(poll_interval(self._grant), left or _POLL_S)))
+            run(sleep(min(poll_interval(self._grant), left or _POLL_S)))
         return True
 
 
@@ -71,9 +71,11 @@ def poll_interval(grant: Grant) -> float:
 class Candidate:
     """The state of one call of lead(). Each campaign has a new session."""
 
-    def __init__(self, cell: Connection, open_session: Callable[[Duration], Steps[Session]],
-                 name: str, value: bytes, ttl: Duration, stop: StopEvent | None) -> None:
+    def __init__(self, cell: Connection, terms: Terms,
+                 open_session: Callable[[Duration], Steps[Session]], name: str, value: bytes,
+                 ttl: Duration, stop: StopEvent | None) -> None:
         self._cell = cell
+        self._terms = terms
         self._open_session = open_session
         self._name = name
         self._value = value
@@ -81,6 +83,7 @@ class Candidate:
         self._stop = stop
         self._was_stopped = False
         self._session: Session | None = None
+        self._term: Term | None = None
         self.failure: BaseException | None = None  # of the work, once resign() has raised it
 
     def check(self, work: object) -> None:
@@ -95,6 +98,8 @@ class Candidate:
 
     def shut_down(self) -> None:
         self._was_stopped = True
+        if self._term is not None:
+            self._term.wake()
 
     def is_closed(self) -> bool:
         return self._cell._is_closing
@@ -105,20 +110,31 @@ class Candidate:
             self._was_stopped = True
         return self._was_stopped
 
+    def is_shutting_down(self) -> bool:
+        return self.is_stopped() or self.is_closed()
+
     def campaign(self, agent: Agent) -> Steps[Grant | None]:
         """Returns None after a shutdown or a failed attempt. close_session() must follow."""
         try:
             return (yield from self._unless_stopped(self._campaign(agent)))
         except Error as error:
-            if self.is_stopped() or self.is_closed():
+            if self.is_shutting_down():
                 return None  # pause() reports a closure
             if not isinstance(error, Unavailable | Timeout | LeaseLost):
                 raise
             self.warn(f"the campaign failed, and will be retried: {error}")
             return None
 
+    def begin_term(self) -> Term:
+        """Makes Cell.close() wait for close_session(). Check is_shutting_down() after this call."""
+        assert self._session is not None
+        self._term = Term(self._name, self._session)
+        if not self.is_closed():  # otherwise the work won't start, and close() may resign
+            self._terms.add(self._term)
+        return self._term
+
     def resign(self, grant: Grant, failure: BaseException | None) -> Steps[bool]:
-        """Returns False if the term counts as lost, and otherwise raises any failure of the work.
+        """Returns whether lead() is to return, or raises the work's failure. pause() follows False.
 
         `held` can't classify a failure: after a forced release, a fenced write fails before the
         client notices the loss.
@@ -137,17 +153,25 @@ class Candidate:
             if not was_held or (isinstance(error, NotHeld) and not has_expired):
                 return False
             self.warn(f"the resignation is unconfirmed: {error}")
-        if failure is not None:
-            self.failure = failure
-            raise failure
-        return True
+        if failure is None:
+            return not self.is_closed()
+        if _is_outage(failure) and not self.is_shutting_down():
+            self.warn("the work failed in an outage, and will run again", failure)
+            return False
+        self.failure = failure
+        raise failure
 
     def close_session(self) -> Steps[None]:
         """Also leaves the queue, or resigns after an exception such as SystemExit."""
         session, self._session = self._session, None
-        if session is not None:
-            with contextlib.suppress(Error):  # the lease then expires
-                yield from session._close(stops=True)
+        term, self._term = self._term, None
+        try:
+            if session is not None:
+                with contextlib.suppress(Error):  # the lease then expires
+                    yield from session._close(stops=True)
+        finally:
+            if term is not None:
+                self._terms.discard(term)
 
     def pause(self) -> Steps[None]:
         """Waits until the next campaign is due. Raises Unavailable if the Cell is closed."""
@@ -155,7 +179,7 @@ class Candidate:
         while not self.is_stopped() and (left := deadline.left):
             if self.is_closed():
                 raise Unavailable("the connection to the cell was closed", lock=self._name)
-            yield from _sleep(min(left, _POLL_S))
+            yield from sleep(min(left, _POLL_S))
 
     def warn(self, text: str, failure: BaseException | None = None) -> None:
         lead_warnings.warn(self._name, text, failure)
@@ -190,14 +214,18 @@ class Candidate:
                 except StopIteration as end:
                     result: T = end.value
                     return result
-                if self._stop is None:
-                    yield wait
-                    continue
                 deadline = Deadline(None if wait.timeout_ns is None else wait.timeout_ns / 1e9)
                 while not wait.pending.done and deadline.left != 0:
-                    if self.is_stopped():
+                    if self.is_shutting_down():
                         return None
                     yield Wait(wait.pending, wait_ns(_POLL_S))
+
+
+def _is_outage(failure: BaseException) -> bool:
+    """Whether the work failed only because the cell didn't respond. A TaskGroup raises a group."""
+    if isinstance(failure, BaseExceptionGroup):
+        return all(map(_is_outage, failure.exceptions))
+    return isinstance(failure, Unavailable | Timeout)
 
 
 def _is_shutdown(error: BaseException) -> bool:
@@ -226,7 +254,8 @@ def _serve_terms(candidate: Candidate, work: Callable[[Grant, Ending], object]) 
         try:
             grant = run(candidate.campaign(this_agent()))
             if grant is not None:
-                grant._is_shutting_down = candidate.is_stopped
+                candidate.begin_term()
+                grant._is_shutting_down = candidate.is_shutting_down
                 with candidate.warning_if_overdue(grant):
                     failure = _call(work, grant, Ending._of(grant))
                 if run(candidate.resign(grant, failure)):
@@ -247,8 +276,3 @@ def _call(work: Callable[[Grant, Ending], object], grant: Grant,
         result.close()
         return TypeError(_MUST_BLOCK)
     return None
-
-
-def _sleep(seconds: float) -> Steps[None]:
-    """Unlike an unpatched time.sleep(), this lets other greenlets and tasks run."""
-    yield Wait(_holdfast.new_pending(), wait_ns(seconds))

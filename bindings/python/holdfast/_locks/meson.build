@@ -16,6 +16,7 @@ folder_files = files(
   'origin.py',
   'session.py',
   'sites.py',
+  'terms.py',
   'whose.py',
 )
 foreach file : folder_files

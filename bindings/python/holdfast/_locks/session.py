@@ -17,6 +17,7 @@ from holdfast._recipes.counter import Counter
 from holdfast._recipes.double_barrier import DoubleBarrier
 from holdfast._recipes.gates import Barrier, Latch
 from holdfast._recipes.party import Party
+from holdfast._recipes.put_back import PutBacks, finish_put_backs
 from holdfast._recipes.queue import Queue
 from holdfast._recipes.turn import Lookout
 from holdfast._runtime.agent import Agent, this_agent
@@ -55,6 +56,7 @@ class Session(Holdings):
         self._lost_callback = on_lost
         self._riding_callbacks = {"suspended": on_suspended, "resumed": on_resumed}
         self._lookouts: dict[str, Lookout] = {}  # for the recipes' turns, by lock
+        self._put_backs = PutBacks()
 
     def _open(self, ttl_ms: int, lock_delay_ms: int, reason: str, drop_on_disconnect: bool,
               lease: str, secret: str, renew: bool, ride_out_ms: int) -> Steps[None]:
@@ -195,7 +197,11 @@ class Session(Holdings):
 
     @blocking
     def close(self) -> Steps[None]:
-        """Ends the lease and with it every hold and wait. Twice is fine."""
+        """Ends the lease and with it every hold and wait. Twice is fine.
+
+        A queue's get() that is in progress raises LeaseLost. If it has already removed an entry,
+        this first waits up to 10 s until the entry is put back.
+        """
         yield from self._close(is_stopping())
 
     def _close(self, stops: bool) -> Steps[None]:
@@ -203,9 +209,14 @@ class Session(Holdings):
         lost = self._is_over  # then the loss is told, if it isn't yet
         try:
             with failures_about():
-                closed = self._native.close()
+                try:
+                    yield from finish_put_backs([self._put_backs] if self.alive else [], stops)
+                finally:
+                    lost = self._is_over
+                    closed = self._native.close()
                 yield from confirmed_soon(closed) if stops else confirmed(closed)
         finally:
+            self._drop_anchors()
             if not lost:
                 self._settle_all(None)
 

@@ -16,6 +16,7 @@ from typing import ClassVar
 
 from holdfast import _holdfast
 from holdfast._recipes.host import Session
+from holdfast._recipes.put_back import PutBack
 from holdfast._recipes.turn import Turn
 from holdfast._runtime.durations import Deadline
 from holdfast._runtime.errors import Compacted, InvalidArgument, failures_about
@@ -126,7 +127,7 @@ class Recipe:
         return (yield from steps_of(KeyCalls.keys)(self._cell, prefix))
 
     def _txn(self, compare: Sequence[Compare], then: Sequence[Operation],
-             undone_by: _holdfast.Cleanup | None = None) -> Steps[bool]:
+             undone_by: _holdfast.Cleanup | PutBack | None = None) -> Steps[bool]:
         """Returns whether the compares held. The cleanup `undone_by` can't overtake the txn."""
         self._check()
         rows = compare_rows(compare), operation_rows(then)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Protocol
 
 from holdfast import _holdfast
+from holdfast._recipes.put_back import PutBacks
 from holdfast._runtime.connection import Connection
 from holdfast._runtime.errors import LeaseLost
 from holdfast._runtime.keys import Leased
@@ -13,6 +14,7 @@ from holdfast._runtime.keys import Leased
 class Session(Leased, Protocol):
     _native: _holdfast.Session
     _lookouts: dict[str, Any]  # the turn.Lookout for each lock name
+    _put_backs: PutBacks
 
     @property
     def _cell(self) -> Connection: ...

@@ -6,6 +6,7 @@ folder_files = files(
   'gates.py',
   'host.py',
   'party.py',
+  'put_back.py',
   'queue.py',
   'turn.py',
 )

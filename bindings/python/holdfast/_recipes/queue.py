@@ -18,6 +18,7 @@ from collections.abc import Callable
 
 from holdfast import _holdfast
 from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique
+from holdfast._recipes.put_back import PutBack
 from holdfast._recipes.turn import Turn
 from holdfast._runtime.durations import Deadline, Duration
 from holdfast._runtime.entering import entering
@@ -57,33 +58,37 @@ class Queue(Recipe):
     def get(self, timeout: Duration | None = None) -> Steps[bytes | None]:
         """Waits for the first entry, removes it and returns it. Returns None on timeout.
 
-        A call that is cancelled or interrupted leaves the entry in the queue, unless a quota is
-        full. The entry is lost if the caller crashes before processing it. take() prevents that.
+        A call that is cancelled or interrupted, or whose session is closed, leaves the entry in the
+        queue, unless a quota is full. The entry is lost if the caller crashes before processing it.
+        take() prevents that.
         """
-        put_back: _holdfast.Cleanup | None = None
+        put_back: PutBack | None = None
         receipt = self._prefix + "got/" + unique()
 
         def remove(entry: KeyValue) -> Steps[bool]:
             nonlocal put_back
-            put_back = self._cleanup([exists(receipt)], [
-                ("delete", receipt), ("put", self._taken(entry), entry.value)])
+            put_back = PutBack(self._session._put_backs, self._name, self._cleanup(
+                [exists(receipt)], [("delete", receipt), ("put", self._taken(entry), entry.value)]))
             removal: list[Operation] = [*self._advance(entry), ("delete", entry.key)]
+            is_full = False
             try:
                 if (yield from self._txn(self._free(entry), [
                         *removal, ("put", receipt, b"", self._session)], put_back)):
                     return True
             except ResourceExhausted as full:
-                if full.limit != "quotaBytes":
+                if not (is_full := full.limit == "quotaBytes"):
                     raise
-                # get() must be able to empty a queue whose quota has no room for the receipt.
-                return (yield from self._txn(self._free(entry), removal))
+            put_back.cancel()
             put_back = None
-            return False
+            # get() must be able to empty a queue whose quota has no room for the receipt.
+            return is_full and (yield from self._txn(self._free(entry), removal))
 
         try:
             entry = yield from self._consume(remove, Deadline(timeout))
+            if put_back is not None:
+                put_back.cancel()
         except BaseException as raised:
-            yield from undo(put_back, raised)
+            yield from undo(None if put_back is None else put_back.cleanup, raised)
             raise
         if entry is None:
             return None

@@ -9,7 +9,8 @@ import threading
 import weakref
 from typing import Any, Protocol
 
-from holdfast._runtime import log
+from holdfast._runtime import green, log
+from holdfast._runtime.steps import Steps, run
 
 
 class Cell(Protocol):
@@ -17,6 +18,8 @@ class Cell(Protocol):
 
     @property
     def _foreign(self) -> bool: ...
+
+    def _wind_down(self, blocks_thread: bool) -> Steps[None]: ...
 
     def _close_now(self, *, flush_log: bool = True) -> None: ...
 
@@ -51,10 +54,16 @@ def open_cells() -> list[Any]:
 @atexit.register
 def _close_all() -> None:
     """Closes every cell, which also ensures that none of our threads outlives the interpreter."""
-    for cell in list(_open_cells):
-        if not cell._foreign:
-            cell._close_now(flush_log=False)
-    log.flush_at_exit()
+    try:
+        # The work of one cell's lead() may use another cell, so close none of them yet.
+        for steps in [cell._wind_down(blocks_thread=not green.has_hub())
+                      for cell in open_cells() if not cell._foreign]:
+            run(steps)
+    finally:
+        for cell in list(_open_cells):
+            if not cell._foreign:
+                cell._close_now(flush_log=False)
+        log.flush_at_exit()
 
 
 def _add_finalizer() -> None:

@@ -13,7 +13,9 @@ import sys
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, NamedTuple, ParamSpec, TypeVar, cast
 
+from holdfast import _holdfast
 from holdfast._runtime import green
+from holdfast._runtime.durations import wait_ns
 
 if TYPE_CHECKING:
     from holdfast._holdfast import Pending
@@ -23,7 +25,10 @@ P = ParamSpec("P")
 
 # How long an interrupted call waits for the cell to confirm its cleanup, which then continues in
 # the background. The limit lets Ctrl-C work while the cell is unreachable.
-_CLEANUP_NS = 3_000_000_000
+CLEANUP_S = 3
+_CLEANUP_NS = wait_ns(CLEANUP_S)
+# How long close() waits for the work of lead(), and for the put-backs of Queue.get().
+CLOSE_WAIT_S = 10
 
 
 class Wait(NamedTuple):
@@ -77,6 +82,11 @@ def cleanup(pending: Pending[Any], raised: BaseException | None) -> Steps[None]:
     """Waits a limited time for the cleanup that follows the exception `raised`."""
     if not isinstance(raised, GeneratorExit):  # a generator that is closing can't yield
         yield Wait(pending, _CLEANUP_NS)
+
+
+def sleep(seconds: float) -> Steps[None]:
+    """Unlike an unpatched time.sleep(), this lets other greenlets and tasks run."""
+    yield Wait(_holdfast.new_pending(), wait_ns(seconds))
 
 
 def run(steps: Steps[T]) -> T:

@@ -26,7 +26,7 @@ def read_commands(close):
     while select.select([0], [], []) and (data := os.read(0, 4096)):
         for command in data.decode().split():
             if command == "close":
-                close()
+                threading.Thread(target=close, daemon=True).start()  # it waits for the work
             else:
                 commands.append(command)
     os._exit(0)
@@ -89,8 +89,7 @@ async def async_work(grant):
             await asyncio.sleep(POLL_S)
         except asyncio.CancelledError:
             if not was_told:
-                is_expected = grant.should_stop or FORM == "asyncio-without-stop"
-                print("told" if is_expected else "should_stop is false")
+                print("told" if grant.should_stop else "should_stop is false")
             was_told = True
     fail_if_asked(command := commands.popleft())
     if command == "cancel":
