@@ -9,6 +9,7 @@ the reports of its workers to the process that prints the summary.
 
 from __future__ import annotations
 
+import gc
 import os
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
@@ -37,7 +38,7 @@ class _SharedCell:
 
         if _is_local(cell._endpoints):
             return
-        if cell._made_at is not None:  # connect() got no endpoints
+        if _has_default_endpoints(cell):
             named = os.environ.get("HOLDFAST_ENDPOINTS")
             pytest.fail(f"HOLDFAST_ENDPOINTS is {named!r}, which names no cell of these tests. "
                         f"With {_AT_START}, leave the variable unchanged, or pass the endpoints to "
@@ -101,20 +102,35 @@ def _start_cell(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) ->
 
 def _start_cell_for_test(nodes: int, request: pytest.FixtureRequest,
                          patch: pytest.MonkeyPatch) -> LocalCell:
-    for place in _early_connections():
-        request.node.add_report_section(
-            "setup", "holdfast", f"{place}: this holdfast.Cell was made before the fixture, and "
-                                 f"may use your real cell. Set {_AT_START} = true")
+    if places := ", ".join(_early_connections()):
+        pytest.fail(f"{places}: this holdfast.Cell was made before the fixture, and may use your "
+                    f"real cell. Set {_AT_START} = true in pytest's configuration, or call "
+                    "connect() after the fixture has started", pytrace=False)
     return _start_cell(nodes, patch, request.config)
 
 
-def _early_connections() -> list[str]:
-    """FILE:LINE of each open Cell whose default endpoints were not those of a LocalCell."""
-    from holdfast._runtime.exit import open_cells
-    from holdfast.testing import _is_local
+def _has_default_endpoints(cell: Cell) -> bool:
+    given, *_ = cell._settings
+    return not given
 
-    return sorted(cell._made_at for cell in open_cells()
-                  if cell._made_at is not None and not _is_local(cell._endpoints))
+
+def _early_connections() -> list[str]:
+    """FILE:LINE of each open Cell that uses the configured cell, unless that is a LocalCell."""
+    from holdfast._runtime.exit import open_cells
+    from holdfast.testing import _addresses_in, _is_local
+
+    # A program's settings may read the variable, and pass its value to connect().
+    configured = _addresses_in(os.environ.get("HOLDFAST_ENDPOINTS", ""))
+
+    def find() -> list[str]:
+        return sorted({cell._made_at for cell in open_cells() if not _is_local(cell._endpoints)
+                       and (_has_default_endpoints(cell)
+                            or configured & _addresses_in(cell._endpoints))})
+
+    if not find():
+        return []
+    gc.collect()  # no test can use a Cell that only a reference cycle keeps open
+    return find()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

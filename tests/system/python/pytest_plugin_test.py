@@ -79,10 +79,36 @@ def test_with_the_setting_even_a_conftest_misses_the_real_cell(run, local, tmp_p
     assert not list(tmp_path.glob("holdfast-cell-*"))
 
 
-def test_without_it_the_summary_names_each_early_cell_once(run):
-    said = run({"shop.py": SHOP, "test_shop.py": TESTS}, "--disable-warnings")
-    named = [line.split("/")[-1].split()[0] for line in said.splitlines() if "at_start" in line]
-    assert named == ["shop.py:2:", "shop.py:4:"] and "4 passed" in said
+@pytest.mark.parametrize("fixture", ["holdfast_cell", "holdfast_cell3"])
+def test_without_it_the_fixture_fails_and_names_each_early_cell(run, local, fixture):
+    with holdfast.connect(local.endpoints, timeout=60) as real:
+        real.put("balance", "1000")
+        said = run({"shop.py": SHOP, "test_shop.py": f"""import shop
+def test_it({fixture}): shop.cell.put("balance", "0")
+def test_without_a_fixture(): pass
+"""}, status=pytest.ExitCode.TESTS_FAILED)
+        assert real.get("balance").value == b"1000"
+    assert set(re.findall(r"/shop\.py:(\d)", said)) == {"2", "4"}
+    assert "holdfast_cell_at_start = true" in said and "1 passed, 1 error" in said
+
+
+def test_the_fixture_fails_if_an_import_passed_the_variable_to_connect(run, local):
+    said = run({"test_it.py": """import holdfast, os
+cell = holdfast.connect(os.environ["HOLDFAST_ENDPOINTS"].split(","))
+def test_it(holdfast_cell): pass
+"""}, status=pytest.ExitCode.TESTS_FAILED, HOLDFAST_ENDPOINTS=local.endpoints)
+    assert "test_it.py:2: this holdfast.Cell was made before the fixture" in said
+
+
+def test_the_fixture_accepts_unreachable_objects_and_connections_of_earlier_fixtures(run):
+    assert "2 passed" in run({"test_it.py": """import gc, holdfast
+gc.disable()
+cycle = [holdfast.connect()]
+cycle.append(cycle)
+cycle = []
+def test_first(holdfast_cell): cycle.append(holdfast.connect())
+def test_second(holdfast_cell): pass
+"""})
 
 
 @pytest.mark.parametrize("conftest, options, named", [

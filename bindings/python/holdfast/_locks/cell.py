@@ -97,7 +97,7 @@ class Cell(Connection):
         self._settings = (endpoints, milliseconds("a timeout", timeout, "timeout"),
                           file_names(tls), tls is not None and tls.key_may_be_readable)
         self._makes_locks = False
-        self._made_at = None if endpoints else programs_line()[0]  # for pytest_holdfast
+        self._made_at = programs_line()[0]  # for pytest_holdfast
         self._terms = Terms()
         # At most one. Weak, because it refers to the cell.
         self._holdings = weakref.WeakValueDictionary[None, CellHoldings]()
