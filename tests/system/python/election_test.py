@@ -75,6 +75,16 @@ def test_observers_hear_of_leaders_values_and_vacancies(session, other, name, th
         assert next(seen) is None
 
 
+def test_the_holder_of_a_plain_lock_is_not_a_leader(session, name):
+    election = session.election(name)
+    with election.observe() as early:
+        assert next(early) is None
+        with session.lock(name), election.observe() as late:
+            assert election.leader() is None and next(late) is None
+        term = election.campaign()
+        assert next(early).token == term.token
+
+
 def test_an_observer_begins_with_who_leads(session, name):
     session.election(name).campaign(b"here")
     with session.election(name).observe() as seen:

@@ -21,7 +21,7 @@ bool ends_a_hold(const Event& event) {
 }
 
 std::optional<Leader> leader_of(const LockInfo& lock) {
-  if (lock.holders.empty()) return std::nullopt;
+  if (lock.kind != "election" || lock.holders.empty()) return std::nullopt;
   const Holder& holder = lock.holders.front();
   return Leader{lock.value, holder.token, holder.owner};
 }
@@ -99,9 +99,9 @@ std::optional<Observer::Term> ObserverState::change(const Event& event) {
     leader = std::move(current);
   } else if (event.type == "grant") {
     leader = Leader{event.value, event.token, event.owner};
-  } else if (event.type == "convert" && event.cause == "adopted") {
+  } else if (event.type == "convert" && event.cause == "adopted" && leader) {
     // The same hold, taken up with a new token by the program that adopted its lease.
-    leader = Leader{leader ? leader->value : "", event.token, event.owner};
+    leader = Leader{leader->value, event.token, event.owner};
     if (watch->comes_next(event.revision + 1, "value")) return std::nullopt;
   } else if (event.type == "value" && leader && event.token == leader->token) {
     leader->value = event.value;

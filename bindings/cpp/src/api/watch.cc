@@ -19,6 +19,17 @@ constexpr uint32_t kPollMs = 30'000;
 // that jump, and far more than the number of events that a history keeps (S7).
 constexpr uint64_t kRevisionGap = uint64_t{1} << 28;
 
+bool is_grant(const Event& event) {
+  return event.type == "grant";
+}
+
+// `lock` was read after the grant. A name can change its kind whenever it is free, so the read says
+// nothing about a hold that has already ended. Such a hold counts if it published a value.
+bool begins_term(const Event& grant, const LockInfo& lock) {
+  const bool is_held = std::ranges::count(lock.holders, grant.lease, &Holder::lease) > 0;
+  return is_held ? lock.kind == "election" : !grant.value.empty();
+}
+
 }  // namespace
 
 // -- feeds ----------------------------------------------------------------------------------------
@@ -75,6 +86,34 @@ void Feed::read(client::EventsRequest request, void (Feed::*on_response)(const E
 }
 
 void Feed::on_page(const EventsPage& page) {
+  if (is_for_observers && std::ranges::any_of(page.events, is_grant)) return filter_terms(page);
+  deliver(page);
+}
+
+// Events don't name the kind of their lock, so this reads the lock before it delivers the page.
+// During an outage it polls for the same page again.
+void Feed::filter_terms(EventsPage page) {
+  if (engine.stopping()) return fail(to_error(client::cell_closed()));
+  auto on_outcome = [self = shared_from_this(), page = std::move(page)](Outcome&& outcome) mutable {
+    self->call = 0;
+    if (self->readers.empty()) return;
+    if (self->cell_id != self->router().cell_id()) return self->ask();
+    if (const auto* failure = std::get_if<Failure>(&outcome)) {
+      const bool is_outage = failure->code == Code::unavailable || failure->code == Code::timeout;
+      return is_outage ? self->ask() : self->fail(to_error(*failure));
+    }
+    std::erase_if(page.events, [&lock = std::get<LockInfo>(outcome)](const Event& event) {
+      return is_grant(event) && !begins_term(event, lock);
+    });
+    self->deliver(page);
+  };
+  const Ref ref = engine.expect(std::move(on_outcome));
+  call = engine.with_core([&](Core& core, Instant now, Effects& fx) {
+    return core.read(ref, client::DescribeRequest{name}, now, fx);
+  });
+}
+
+void Feed::deliver(const EventsPage& page) {
   cursor = std::max(cursor, page.upto);
   for (const auto& reader : take_readers()) {
     reader->cell_id = cell_id;
@@ -152,6 +191,7 @@ WatchState::~WatchState() {
 
 std::shared_ptr<Feed> WatchState::make_feed(uint64_t after) const {
   auto made = std::make_shared<Feed>(*cell->engine, name, exact, after, cell_id);
+  made->is_for_observers = is_observer;
   if (!is_observer) made->sizer = std::make_shared<client::PageSizer>();
   return made;
 }

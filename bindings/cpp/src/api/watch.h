@@ -38,6 +38,8 @@ struct Feed : std::enable_shared_from_this<Feed> {
   void ask();
   void read(client::EventsRequest request, void (Feed::*on_response)(const EventsPage&));
   void on_page(const EventsPage& page);
+  void filter_terms(EventsPage page);
+  void deliver(const EventsPage& page);
   void check_cursor(const EventsPage& now);
   void on_event_at_cursor(const EventsPage& page);
   void accept_cursor();
@@ -57,6 +59,7 @@ struct Feed : std::enable_shared_from_this<Feed> {
   client::CallId call = 0;  // the question under way
   std::vector<std::weak_ptr<WatchState>> readers;
   std::shared_ptr<client::PageSizer> sizer;  // null: pages are as large as the node allows
+  bool is_for_observers = false;             // they get only the grants of an election
 };
 
 struct WatchState : std::enable_shared_from_this<WatchState> {

@@ -216,6 +216,35 @@ TEST_CASE_FIXTURE(WatchTest,
   CHECK(leader->value == large);
 }
 
+TEST_CASE_FIXTURE(WatchTest, "observe: only an election has a leader") {
+  Observer seen = cell.observe("jobs");
+  CHECK_FALSE(seen.next(10s)->leader.has_value());
+  for (Lock other :
+       {session.lock("jobs"), session.shared_lock("jobs"), session.semaphore("jobs", 2)}) {
+    auto grant = other.acquire();
+    CHECK_FALSE(cell.leader("jobs").has_value());
+    CHECK_FALSE(cell.observe("jobs").next(10s)->leader.has_value());
+    CHECK_FALSE(seen.next(100ms).has_value());
+    grant->release();
+  }
+  for (int i = 0; i < 20; ++i) use("jobs");
+  const auto term = session.election("jobs", "host-1").acquire();
+  auto leader = seen.next(10s)->leader;
+  REQUIRE(leader.has_value());
+  CHECK(leader->token == term->token());
+}
+
+TEST_CASE_FIXTURE(WatchTest, "observe: a brief term that has a value is not skipped") {
+  Observer seen = cell.observe("jobs");
+  CHECK_FALSE(seen.next(10s)->leader.has_value());
+  for (int i = 0; i < 20; ++i) session.election("jobs", std::to_string(i)).acquire()->release();
+  for (int i = 0; i < 20; ++i) {
+    auto leader = seen.next(10s).value().leader;
+    if (!leader) leader = seen.next(10s).value().leader;  // after a vacancy
+    CHECK(leader.value().value == std::to_string(i));
+  }
+}
+
 TEST_CASE_FIXTURE(WatchTest, "why: in words, and as a tree") {
   CHECK(cell.why("x").blockers.empty());
   Session other = cell.open_session({.reason = "the month's end"});
