@@ -22,6 +22,7 @@ enum Exit : int {
   kExitDenied = 77,
   kExitConfig = 78,
   kExitDeadlock = 79,
+  kExitUnfinished = 80,  // CMD succeeded, but left a process that had to be terminated
   kExitCannotRun = 126,
   kExitNotFound = 127,
   kExitSignalBase = 128,  // 128 + N: ended by signal N

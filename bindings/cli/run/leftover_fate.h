@@ -18,6 +18,12 @@ struct LeftoverPolicy {
   EndLeftovers option = EndLeftovers::unset;
   bool is_service = false;  // under `elect`, where a standby is waiting for the lock
   std::chrono::nanoseconds grace{0};
+
+  constexpr bool awaits_readers() const {
+    return option == EndLeftovers::unset || option == EndLeftovers::readers;
+  }
+  // A service may daemonize, and must not run beside the next leader.
+  constexpr bool covers_daemons() const { return is_service && awaits_readers(); }
 };
 
 enum class JobEnd {
@@ -44,7 +50,7 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
   using enum EndLeftovers;
   if (job == JobEnd::cut_short || policy.option == all) return Fate::end;
   if (policy.option == wait) return Fate::await;
-  if (policy.option == unset || policy.option == readers) {
+  if (policy.awaits_readers()) {
     const bool is_bounded = job != JobEnd::success && policy.option == unset;
     const auto bound = is_bounded && policy.is_service ? policy.grace : kLeftoverPatience;
     if (process.is_reader) {
@@ -58,6 +64,9 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
     if (process.is_opaque && process.is_in_group) {
       return waited < std::min(bound, kLeftoverPatience) ? Fate::await : Fate::end;
     }
+  }
+  if (policy.covers_daemons() && !process.is_in_group) {
+    return job == JobEnd::success ? Fate::await : Fate::end;
   }
   // After a SIGHUP, terminate even processes outside CMD's group: a script's trap may exit with any
   // status, and leave its work running in another group, as `timeout 1h step &` does.

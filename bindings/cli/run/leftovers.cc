@@ -51,7 +51,8 @@ void Leftovers::note_crash() {
 
 Leftovers::Verdict Leftovers::judge() {
   const Processes members = oldest_first(tree_.running());
-  const Processes readers = readers_.find(members, tree_.group().id());
+  const Processes readers = readers_.find(
+      members, policy_.covers_daemons() ? std::nullopt : std::optional(tree_.group().id()));
   const Processes opaque = find_opaque(members);
   for (const ProcessInfo& reader : find_fed(readers, members, opaque))
     fed_at_[reader.pid] = waited_;
@@ -127,6 +128,7 @@ Reach Leftovers::take_stock() {
   if (is_ended({.is_in_group = true})) reach = Reach::group;
   if (is_ended({.is_hung_up = had_hangup_})) reach = Reach::session;
   if (is_ended({})) reach = Reach::all;
+  if (!proc_is_usable() && tree_.group().alive()) note_cut_off();
   for (const ProcessInfo& process : tree_.running()) {
     if (is_cut_short() || had_hangup_) interrupted_.push_back(process);
     // After a signal, terminating CMD's process group is expected, and isn't reported.
@@ -147,7 +149,12 @@ bool Leftovers::abandons(const ProcessInfo& survivor) const {
 
 void Leftovers::note_ended(const ProcessInfo& process) {
   const bool may_signal = send_signal(process, 0);
+  if (may_signal) note_cut_off();
   if (may_signal && !contains(overdue_, process)) ended_.push_back(process);
+}
+
+void Leftovers::note_cut_off() {
+  if (job_ == JobEnd::success && policy_.option == EndLeftovers::unset) has_cut_off_work_ = true;
 }
 
 void Leftovers::note_killed(pid_t pid) {
@@ -164,8 +171,8 @@ void Leftovers::report_wait(const Processes& awaited) {
   note(context_,
        fmt::format(
            "the command exited a minute ago; still keeping the lock for {}; to avoid waiting for "
-           "background processes, use --end-leftovers group, or run's --max-hold",
-           named(awaited)));
+           "background processes, use --end-leftovers {}",
+           named(awaited), policy_.is_service ? "all" : "group, or --max-hold"));
 }
 
 void Leftovers::report_overdue(const Verdict& verdict) {
@@ -205,7 +212,7 @@ void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock, bo
                    named(survivors), outcome));
 }
 
-void Leftovers::report() const {
+void Leftovers::report(bool is_unfinished) const {
   const bool has_chosen = policy_.option != EndLeftovers::unset;
   if (!ended_.empty()) {
     const char* advice =
@@ -213,7 +220,14 @@ void Leftovers::report() const {
         "with --end-leftovers none, or wait for them with --end-leftovers wait";
     const bool is_by_signal = is_cut_short() || job_ == JobEnd::hangup;
     note(context_, "ended what the command left running: " + named(ended_) +
-                       (is_by_signal || has_chosen ? "" : advice));
+                       (is_by_signal || has_chosen || is_unfinished ? "" : advice));
+  }
+  if (is_unfinished) {
+    note(context_,
+         fmt::format("the command succeeded, but lockctl terminated a background process, and so "
+                     "exits with status 80; use --end-leftovers wait if that process is a step of "
+                     "the job, or --end-leftovers {} if it is a helper",
+                     policy_.is_service ? "all" : "group"));
   }
   if (!killed_.empty()) {
     note(context_,

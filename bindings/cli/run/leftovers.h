@@ -50,8 +50,13 @@ class Leftovers {
   // (process_tree.h).
   bool abandons(const ProcessInfo& survivor) const;
 
+  // Whether a process was terminated after CMD had succeeded, although the user chose no policy.
+  // That process may have been a step of the job.
+  bool has_cut_off_work() const { return has_cut_off_work_; }
+
   // Reports the processes that were terminated, and those that keep running without the lock.
-  void report() const;
+  // `is_unfinished`: lockctl exits with kExitUnfinished.
+  void report(bool is_unfinished) const;
   std::string history_text() const;  // empty, or clauses that each begin with "; "
 
  private:
@@ -68,6 +73,7 @@ class Leftovers {
   void report_overdue(const Verdict& verdict);
   void terminate(const Processes& processes);
   void note_ended(const ProcessInfo& process);
+  void note_cut_off();
 
   const Context& context_;
   ProcessTree& tree_;
@@ -78,6 +84,7 @@ class Leftovers {
   std::optional<std::chrono::nanoseconds> kill_at_;  // when to SIGKILL the terminated processes
   bool has_waited_ = false;
   bool had_hangup_ = false;
+  bool has_cut_off_work_ = false;
   bool has_offered_to_give_up_ = false;
   bool was_told_to_give_up_ = false;
   std::map<pid_t, std::chrono::nanoseconds> fed_at_;  // when each reader last had a writer

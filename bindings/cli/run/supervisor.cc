@@ -109,7 +109,9 @@ Outcome Supervisor::run(const std::vector<std::string>& command,
         "; paused for " + format_duration(std::chrono::ceil<milliseconds>(nanoseconds(paused_ns)));
   }
   outcome_.note += leftovers_.history_text();
-  if (!outcome_.ended_early) leftovers_.report();
+  const bool is_unfinished = outcome_.status == 0 && leftovers_.has_cut_off_work();
+  if (is_unfinished) outcome_.status = kExitUnfinished;
+  if (!outcome_.ended_early) leftovers_.report(is_unfinished);
   return outcome_;
 }
 

@@ -42,7 +42,7 @@ struct Graces {
 };
 
 struct Outcome {
-  int status = 0;            // CMD's exit status, or why there is none (126, 127, 76, 73)
+  int status = 0;            // CMD's exit status, or why there is none (126, 127, 76, 73), or 80
   bool ended_early = false;  // CMD was ended because the lock or the guard was lost
   bool interrupted = false;  // CMD died of Ctrl-C
   std::string note = {};     // how CMD has ended, for the history

@@ -61,14 +61,14 @@ constexpr char kElectDetails[] =
     "signal, or exits 76 if the lease is lost. --value is published to `observe` and\n"
     "`show -o json`. A standby ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through\n"
     "outages of any length.\n"
-    "\nUse --end-leftovers group for a service. A service can crash with status 0, as\n"
-    "after an uncaught exception in a Java or Python thread, and without that option\n"
-    "lockctl would remain the leader for as long as a helper process reads from one\n"
-    "of the service's pipes.\n"
+    "\nIf CMD daemonizes and exits 0, lockctl remains the leader until its daemons have\n"
+    "exited. For a service that stays in the foreground, use --end-leftovers all: it\n"
+    "can crash with status 0, as after an uncaught exception in a Java or Python\n"
+    "thread, and its helper processes would then keep it in the lead.\n"
     "\nExamples:\n"
-    "  lockctl elect jobs/scheduler --value host-1:8080 --end-leftovers group \\\n"
+    "  lockctl elect jobs/scheduler --value host-1:8080 --end-leftovers all \\\n"
     "    -- ./scheduler\n"
-    "  lockctl elect --end-leftovers group -n jobs/scheduler -- ./scheduler";
+    "  lockctl elect --end-leftovers all -n jobs/scheduler -- ./scheduler";
 
 }  // namespace
 

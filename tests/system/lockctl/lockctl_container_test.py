@@ -83,8 +83,8 @@ def test_a_reader_finishes_also_when_the_pids_wrap_around_behind_it(shell, tmp_p
     script = ("echo $(($(cat /proc/sys/kernel/pid_max) - 2)) >/proc/sys/kernel/ns_last_pid; "
               "exec > >(sleep 1; cat >$0); sleep 60 & echo data")
     command = shell.command("run", "wrap", "--", "bash", "-ec", script, tmp_path / "out")
-    subprocess.run([*unshare, *command], env=shell.env, timeout=30, check=True)
-    assert (tmp_path / "out").read_text() == "data\n"
+    done = subprocess.run([*unshare, *command], env=shell.env, timeout=30, check=False)
+    assert done.returncode == 80 and (tmp_path / "out").read_text() == "data\n"
 
 
 @pytest.mark.needs("namespaces")
@@ -93,7 +93,7 @@ def test_with_the_proc_of_another_namespace_the_group_is_still_ended(shell):
     script = '"$@" -- sh -c \'sleep 600 & echo $!\' | { read pid; cat; ! kill -0 $pid; }'
     done = subprocess.run([*unshare, "sh", "-c", script, "sh", *shell.command("run", "blind")],
                           env=shell.env, capture_output=True, timeout=60, check=False)
-    assert done.returncode == 0
+    assert done.returncode == 0 and b"status 80" in done.stderr
 
 
 @pytest.mark.parametrize("typed, enough", [

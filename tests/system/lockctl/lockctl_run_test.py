@@ -268,7 +268,7 @@ def test_what_ignores_term_is_killed_after_the_grace(shell):
     script = 'trap "" TERM; sleep 60 & echo $!; exit 0'
     began = time.monotonic()
     done = shell.run("run", "grace", "--kill-grace", "300ms", "--", "sh", "-c", script)
-    assert done.returncode == 0 and 0.3 <= time.monotonic() - began < 5
+    assert done.returncode == 80 and 0.3 <= time.monotonic() - began < 5
     assert not running(int(done.stdout))
 
 

@@ -62,10 +62,10 @@ def start_job(shell, lock, script, *options, ttl="1h"):
                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
 
-def let_it_end(job):
+def let_it_end(job, status=0):
     job.stdin.write("\n")
     job.stdin.flush()
-    assert job.wait(30) == 0
+    assert job.wait(30) == status
 
 
 def said_by(job):
@@ -166,7 +166,7 @@ def leave_two_behind(shell, lock, pids_of, *options):
     job.stdin.write("\n")
     job.stdin.flush()
     (outside,) = pids_of(job, 1)
-    let_it_end(job)
+    let_it_end(job, 0 if options else 80)
     assert shell.code("held", lock) == 1
     return job, inside, outside
 
@@ -174,8 +174,8 @@ def leave_two_behind(shell, lock, pids_of, *options):
 def test_leftovers_are_named_and_only_the_group_is_ended(shell, lock, pids_of):
     job, inside, outside = leave_two_behind(shell, lock, pids_of)
     assert not running(inside) and running(outside)
-    ended, kept = said_by(job).splitlines()
-    assert "ended" in ended and f"(pid {inside})" in ended and "systemd-run" in ended
+    ended, advice, kept = said_by(job).splitlines()
+    assert "ended" in ended and f"(pid {inside})" in ended and "status 80" in advice
     assert "without the lock" in kept and f"(pid {outside})" in kept and "--end-leftovers" in kept
 
 
