@@ -64,7 +64,7 @@ void futures(Cell& cell, const std::string& name) {
   Lock lock = cell.semaphore(name, 1, 1, kLong, 60s);
   auto grant = lock.acquire_async().get();
   (void)grant->permit_numbers().at(0);
-  if (lock.acquire_async(1ms).get()) std::abort();
+  if (lock.acquire_async(1ms).get().has_value()) std::abort();
   auto cancelled = lock.acquire_async();
   auto also = lock.acquire_async().share();
   lock.cancel();

@@ -35,6 +35,10 @@ OWN_CONSTRUCTOR = re.compile(r"holdfast::(\w+)::\1\(.*holdfast::detail::")
 # What may take the place of a spare word: it needs no constructor, and zero is a value of it.
 PLAIN = re.compile(r"bool|double|(long |short |unsigned )*int|std::chrono::duration<long int, .*>")
 
+# Subclasses without data of their own, which programs may receive as their base classes.
+BASES = {"holdfast::AcquireResult<": "std::optional<",
+         "holdfast::GrantFuture": "std::future<std::optional<holdfast::Grant>>"}
+
 
 def output_of(*command, **options):
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, **options).stdout
@@ -49,6 +53,12 @@ def short(name):
     text = "std::__cxx11::basic_string<char, std::char_traits<char>, std::allocator<char> >"
     view = "std::basic_string_view<char, std::char_traits<char> >"
     return name.replace(text, "std::string").replace(view, "std::string_view").replace(" >", ">")
+
+
+def as_base(name):
+    for derived, base in BASES.items():
+        name = name.replace(derived, base)
+    return name
 
 
 @dataclasses.dataclass
@@ -101,7 +111,7 @@ def type_facts(include):
     facts, methods = [], {}
     for entry in entries.values():
         path, values = entry.path(), entry.values
-        if not path.startswith("holdfast::") or path.startswith("holdfast::detail::"):
+        if not path.startswith("holdfast::") or path.startswith(("holdfast::detail::", *BASES)):
             continue
         if entry.tag in (*RECORDS, "enumeration_type") and "byte_size" in values:
             facts.append(("size", path, values["byte_size"]))
@@ -111,7 +121,7 @@ def type_facts(include):
         elif entry.tag == "enumerator":
             facts.append(("value", path, values["const_value"]))
         elif entry.tag == "subprogram" and "type" in values and "artificial" not in values:
-            methods[values["linkage_name"]] = type_of(entry, entries)[0]
+            methods[values["linkage_name"]] = as_base(type_of(entry, entries)[0])
     facts += [("returns", *pair) for pair in zip(demangled(methods), methods.values())]
     return [fact for fact in facts if not SPARE.match(fact[1])]
 

@@ -159,7 +159,7 @@ int end_slowly(const std::string& name, void (*&handler)()) {
     std::puts(outcome_of([] { grant->release(); }).c_str());
     cell->close();
     Cell later = Cell::connect({.request_timeout = 20s});
-    std::puts(later.lock(grant->lock()).try_acquire() ? "granted" : "busy");
+    std::puts(later.lock(grant->lock()).try_acquire().has_value() ? "granted" : "busy");
   };
   return 0;
 }

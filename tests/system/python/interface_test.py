@@ -1,5 +1,7 @@
 """libholdfast keeps its interface: for sources of every release, and for programs of its soname."""
 
+import os
+import re
 import shutil
 import struct
 import subprocess
@@ -60,6 +62,42 @@ def test_the_compiler_warns_of_each_grant_that_is_thrown_away():
     said = subprocess.run(["g++", "-fsyntax-only", f"-I{INCLUDE}", "-x", "c++", "-"], input=source,
                           capture_output=True, text=True, check=True).stderr
     assert said.count("[-Wunused-result]") == len(calls)
+
+
+def compile_errors(statements):
+    """The numbers of the statements that don't compile, from 0."""
+    source = ("#include <holdfast/holdfast.h>\n"
+              "using holdfast::Grant;\n"
+              "void f(holdfast::Lock lock, holdfast::Session all, bool b) {\n"
+              "#line 1\n" + "".join(f"{{ {each}; }}\n" for each in statements) + "}")
+    said = subprocess.run(["g++", "-std=c++20", "-fsyntax-only", f"-I{INCLUDE}", "-x", "c++", "-"],
+                          input=source, capture_output=True, text=True, check=False,
+                          env={**os.environ, "LC_ALL": "C"}).stderr
+    return {int(line) - 1 for line in re.findall(r"^<stdin>:(\d+):\d+: error", said, re.M)}
+
+
+def test_a_temporary_grant_can_not_be_tested():
+    calls = ["lock.acquire()", "lock.try_acquire()", "lock.acquire_async().get()",
+             "all.acquire_all({})"]
+    tests = ["if ({}) b = true", "if (!{}) return", "b = b && {}", "b = {} ? 1 : 0",
+             "b = {} != std::nullopt", "b = std::nullopt == {}"]
+    statements = [test.format(call) for call in calls for test in tests]
+    assert compile_errors(statements) == set(range(len(statements)))
+
+
+def test_a_stored_grant_is_used_like_an_optional():
+    assert not compile_errors([
+        "if (auto grant = lock.try_acquire()) grant->release()",
+        "const auto grants = all.acquire_all({}); b = !grants || grants == std::nullopt",
+        "b = lock.try_acquire().has_value()",
+        "Grant grant = *lock.acquire(); grant = lock.acquire().value()",
+        "std::optional<Grant> grant = lock.acquire(); grant = lock.try_acquire()",
+        "std::optional<std::vector<Grant>> grants = all.acquire_all({})",
+        "auto grant = lock.acquire(); grant = std::nullopt; grant = {}; grant.reset()",
+        "auto grant = lock.acquire(); grant = std::optional<Grant>(); grant = *lock.acquire()",
+        "auto grant = b ? lock.acquire() : std::nullopt",
+        "std::future<std::optional<Grant>> later = lock.acquire_async()",
+        "auto later = lock.acquire_async(); later.wait(); if (auto grant = later.get()) b = true"])
 
 
 def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_path):

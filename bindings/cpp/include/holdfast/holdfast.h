@@ -303,9 +303,28 @@ struct OpenedLease {
 class Session;
 class Lock;
 class Grant;
+class GrantFuture;
 class PendingAcquire;
 class Watch;
 class Observer;
+
+// A std::optional of grants that can be tested only after it is stored, because a temporary would
+// release its locks before `work()` runs in `if (lock.try_acquire()) work();`. It adds no data, so
+// the binary interface is that of std::optional.
+template <class T>
+class AcquireResult : public std::optional<T> {
+ public:
+  using std::optional<T>::optional;
+  AcquireResult() = default;
+  AcquireResult(std::optional<T>&& result) noexcept : std::optional<T>(std::move(result)) {}
+
+  explicit operator bool() const& noexcept { return this->has_value(); }
+  explicit operator bool() const&& = delete;  // store the result, or its lock is released at once
+  friend bool operator==(const AcquireResult&&, std::nullopt_t) = delete;
+  friend bool operator!=(const AcquireResult&&, std::nullopt_t) = delete;
+  friend bool operator==(std::nullopt_t, const AcquireResult&&) = delete;
+  friend bool operator!=(std::nullopt_t, const AcquireResult&&) = delete;
+};
 
 namespace detail {
 struct CellState;
@@ -402,7 +421,8 @@ class HOLDFAST_API Cell {
                    std::function<void(const Error& why)> on_end = {});
   void watch_async(std::string_view prefix, std::optional<uint64_t> from_revision, bool exact,
                    Callback<Watch> done);
-  // Who leads: the holder of an election (Session::election). nullopt: nobody.
+  // Who leads: the holder of an election (Session::election). nullopt: nobody, or the name is held
+  // as a lock or a semaphore.
   std::optional<Leader> leader(std::string_view name);
   void leader_async(std::string_view name, Callback<std::optional<Leader>> done);
   Observer observe(std::string_view name);
@@ -418,9 +438,10 @@ class HOLDFAST_API Cell {
   // and the cell prunes events before they are read, `on_gap` is called once for each gap.
   uint64_t read_history(EventsQuery query, const std::function<void(const Event&)>& take,
                         const std::function<void()>& on_gap = {});
-  // One SELECT over the record of the node that is reached first, also without a majority: tables
-  // lease, lock, hold, waiter, key, event and others.
+  // One SELECT over a node's record: tables lease, lock, hold, waiter, key, event and others. The
+  // rows are as current as the leader's. With `stale`, a node without a leader responds too.
   SqlRows sql(std::string_view query);
+  SqlRows sql(std::string_view query, ReadOptions options);
   // Why one would wait for this lock, or why this lease waits: who is in the way, and who is in
   // their way. lease_not_found.
   Why why(std::string_view name);
@@ -628,7 +649,7 @@ class HOLDFAST_API Session {
   // All of them or none, up to 64, each named once. While it waits none is held, and it has its
   // turn in all their queues. Grants in the order of the wishes. Reasons and errors as of
   // Lock::acquire(). It takes the place of std::scoped_lock.
-  [[nodiscard]] std::optional<std::vector<Grant>> acquire_all(
+  [[nodiscard]] AcquireResult<std::vector<Grant>> acquire_all(
       std::vector<LockWish> wishes, std::optional<nanoseconds> timeout = std::nullopt);
   // Neither grants nor error: surely not acquired. It is ended with the session.
   using AllDone = std::function<void(std::optional<std::vector<Grant>> grants, const Error* error)>;
@@ -665,6 +686,9 @@ class HOLDFAST_API Session {
   void set_end_note(std::string note);
   void close();  // twice is fine; later use throws lease_lost
   void close_async(Finished done);
+  // The same, but fails with lease_lost if the lease had already ended, as when another client has
+  // closed it since the last renewal.
+  void close_checked_async(Finished done);
   // Stops renewing. The lease ends by its TTL, unless another program renews it by its id.
   OpenedLease detach();
 
@@ -684,8 +708,8 @@ class HOLDFAST_API Lock {
   // Errors: lease_lost, cancelled, already_held (this thread holds this object), deadlock (this
   // thread holds the lock through another object of the session), unavailable (time is up and no
   // majority answered), invalid_argument, resource_exhausted.
-  [[nodiscard]] std::optional<Grant> acquire(std::optional<nanoseconds> timeout = std::nullopt);
-  [[nodiscard]] std::optional<Grant> try_acquire();  // never queues; nullopt: it would have to wait
+  [[nodiscard]] AcquireResult<Grant> acquire(std::optional<nanoseconds> timeout = std::nullopt);
+  [[nodiscard]] AcquireResult<Grant> try_acquire();  // never queues; nullopt: it would have to wait
   // Ends the waits of acquire() in other threads with `cancelled`. Not sticky.
   void cancel();
 
@@ -694,8 +718,7 @@ class HOLDFAST_API Lock {
   using Done = std::function<void(std::optional<Grant> grant, const Error* error)>;
   PendingAcquire acquire_async(std::optional<nanoseconds> timeout, Done done,
                                Agent agent = Agent::create());
-  [[nodiscard]] std::future<std::optional<Grant>> acquire_async(
-      std::optional<nanoseconds> timeout = std::nullopt);
+  [[nodiscard]] GrantFuture acquire_async(std::optional<nanoseconds> timeout = std::nullopt);
 
   const std::string& name() const;
   Mode mode() const;
@@ -774,6 +797,15 @@ class HOLDFAST_API Grant {
   friend struct detail::LockState;
   explicit Grant(std::shared_ptr<detail::GrantState> state);
   std::shared_ptr<detail::GrantState> state_;
+};
+
+// A std::future whose get() returns an AcquireResult. It adds no data either.
+class GrantFuture : public std::future<std::optional<Grant>> {
+ public:
+  GrantFuture() = default;
+  GrantFuture(future&& other) noexcept : future(std::move(other)) {}
+
+  AcquireResult<Grant> get() { return future::get(); }
 };
 
 HOLDFAST_API std::string_view version();

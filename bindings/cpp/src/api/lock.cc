@@ -209,6 +209,10 @@ void PendingAcquire::cancel() {
   wait_->cell->run([wait = wait_] { wait->cancel(); });
 }
 
+// Older programs receive these results as their base classes.
+static_assert(sizeof(AcquireResult<Grant>) == sizeof(std::optional<Grant>));
+static_assert(sizeof(GrantFuture) == sizeof(std::future<std::optional<Grant>>));
+
 Lock::Lock(std::shared_ptr<detail::LockState> state) : state_(std::move(state)) {}
 
 PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done, Agent agent) {
@@ -225,7 +229,7 @@ PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done
   return PendingAcquire(std::move(wait));
 }
 
-std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds> timeout) {
+GrantFuture Lock::acquire_async(std::optional<nanoseconds> timeout) {
   auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
   auto future = promise->get_future();
   auto fulfil = [promise](std::optional<Grant> grant, const Error* error) {
@@ -250,13 +254,13 @@ std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds>
   return future;
 }
 
-std::optional<Grant> Lock::acquire(std::optional<nanoseconds> timeout) {
+AcquireResult<Grant> Lock::acquire(std::optional<nanoseconds> timeout) {
   return detail::wait_for_optional<Grant>(*state_->cell, [&](Done done) {
     acquire_async(timeout, std::move(done), Agent::this_thread());
   });
 }
 
-std::optional<Grant> Lock::try_acquire() {
+AcquireResult<Grant> Lock::try_acquire() {
   return acquire(nanoseconds(0));
 }
 

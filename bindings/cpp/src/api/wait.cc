@@ -110,7 +110,7 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
   return PendingAcquire(std::move(wait));
 }
 
-std::optional<std::vector<Grant>> Session::acquire_all(std::vector<LockWish> wishes,
+AcquireResult<std::vector<Grant>> Session::acquire_all(std::vector<LockWish> wishes,
                                                        std::optional<nanoseconds> timeout) {
   return detail::wait_for_optional<std::vector<Grant>>(*state_->cell, [&](AllDone done) {
     acquire_all_async(std::move(wishes), timeout, std::move(done), Agent::this_thread());

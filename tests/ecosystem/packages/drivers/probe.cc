@@ -15,7 +15,7 @@ int main(int argc, char** argv) {
       if (*args[2] != '\0') options.endpoints = {args[2]};
       auto cell = holdfast::Cell::connect(options);
       outcome = "failed ";
-      if (cell.lock(args[0]).try_acquire()) outcome = "ok";
+      if (cell.lock(args[0]).try_acquire().has_value()) outcome = "ok";
     } catch (const holdfast::Error& error) {
       outcome += error.what();
     }

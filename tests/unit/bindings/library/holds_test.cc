@@ -66,7 +66,8 @@ TEST_CASE_FIXTURE(HoldsTest, "holds: a thread that was refused doesn't hold a sh
   Lock lock = session.lock("a");
   const auto grant = lock.acquire(5s);
   CHECK(Background<bool>([&] { return lock.held(); }).get());  // it may be the holder's helper
-  CHECK_FALSE(Background<bool>([&] { return lock.try_acquire() || lock.held(); }).get());
+  CHECK_FALSE(
+      Background<bool>([&] { return lock.try_acquire().has_value() || lock.held(); }).get());
   CHECK(lock.held());
 }
 

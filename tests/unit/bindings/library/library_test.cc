@@ -154,7 +154,7 @@ TEST_CASE("library: a semaphore object admits several threads, and held() means 
   Session session = cell.open_session();
   Lock seats = session.semaphore("a", 2);
   auto mine = seats.acquire();
-  const auto theirs = Background<std::optional<Grant>>([&] { return seats.try_acquire(); }).get();
+  const auto theirs = Background<AcquireResult<Grant>>([&] { return seats.try_acquire(); }).get();
   REQUIRE(theirs.has_value());
   std::promise<size_t> holders;
   seats.info_async([&](std::optional<LockInfo> info, const Error*) {
@@ -182,7 +182,7 @@ TEST_CASE("library: held() doesn't take a successor's grant for the caller's los
   cell.force_release("a", mine->token(), "it hangs");
   session.renew();
   REQUIRE(until([&] { return !mine->held(); }));
-  auto theirs = Background<std::optional<Grant>>([&] { return lock.acquire(); }).get();
+  auto theirs = Background<AcquireResult<Grant>>([&] { return lock.acquire(); }).get();
   CHECK_FALSE(lock.held());
   mine.reset();
   CHECK_FALSE(lock.held());
