@@ -1,6 +1,7 @@
 #include "bindings/cli/wait/acquisition.h"
 
-#include <future>
+#include <algorithm>
+#include <condition_variable>
 #include <mutex>
 
 #include "bindings/cli/guard/guard.h"
@@ -24,6 +25,37 @@ std::optional<nanoseconds> wait_left(const AcquireOptions& options, base::Instan
   return std::max(nanoseconds((ends - rpc::boottime_now()).ns),
                   std::min<nanoseconds>(*whole, std::chrono::seconds(1)));
 }
+
+// Collects the responses to several calls, and wakes the waiting thread only for the last one.
+class Responses : public std::enable_shared_from_this<Responses> {
+ public:
+  explicit Responses(size_t calls) : errors_(calls), missing_(calls) {}
+
+  Finished callback_for(size_t call) {
+    return [self = shared_from_this(), call](const Error* error) {
+      std::unique_lock guard(self->mutex_);
+      if (error != nullptr) self->errors_[call] = *error;
+      if (--self->missing_ > 0) return;
+      guard.unlock();
+      self->complete_.notify_one();
+    };
+  }
+  bool wait_for(nanoseconds patience) {
+    std::unique_lock guard(mutex_);
+    return complete_.wait_for(guard, patience, [this] { return missing_ == 0; });
+  }
+  std::optional<Error> first_error() {
+    const std::scoped_lock guard(mutex_);
+    const auto failed = std::ranges::find_if(errors_, [](const auto& each) { return !!each; });
+    return failed == errors_.end() ? std::nullopt : *failed;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable complete_;
+  std::vector<std::optional<Error>> errors_;
+  size_t missing_;
+};
 
 }  // namespace
 
@@ -348,36 +380,33 @@ void Acquisition::set_end_note(const std::string& note) {
 }
 
 void Acquisition::release(milliseconds patience) {
-  if (state_->options.at_least.count() != 0) return close_and_keep();
   // Not under the mutex: release() waits for the cell's thread, which may be about to leave word.
   std::vector<Grant> grants;
-  {
+  if (state_->options.at_least.count() != 0) {
+    verify_held();
+  } else {
     const std::scoped_lock guard(state_->mutex);
     grants.swap(state_->grants);
   }
-  std::vector<std::future<std::optional<Error>>> answers;
-  for (Grant& grant : grants) {
-    const auto released = std::make_shared<std::promise<std::optional<Error>>>();
-    answers.push_back(released->get_future());
-    grant.release_async([released](const Error* error) {
-      released->set_value(error != nullptr ? std::optional(*error) : std::nullopt);
-    });
-  }
-  session().close_async({});  // in the same commit
+  const auto responses = std::make_shared<Responses>(grants.size() + 1);
+  for (size_t i = 0; i < grants.size(); ++i) grants[i].release_async(responses->callback_for(i));
+  // In the same commit. A release that finds the lease gone assumes that this close overtook it, so
+  // only the close's response shows whether another client had closed the lease.
+  session().close_checked_async(responses->callback_for(grants.size()));
   // A closed session doesn't tell of its deadline. One that rides out has no end to wait for.
   const bool rides_out = state_->options.ride_out.count() != 0;
   const Deadline lease_ends = deadline();
-  for (auto& answer : answers) {
-    if (answer.wait_for(rides_out ? patience : lease_ends.remaining()) !=
-        std::future_status::ready) {
-      if (rides_out) throw Error(Code::unavailable, with_cause("no leader responded in time"));
-      throw Error(Code::lock_lost, lock_names() + ": " + why_expired());
-    }
-    if (const auto error = answer.get()) throw Error(*error);
+  const bool is_complete = responses->wait_for(rides_out ? patience : lease_ends.remaining());
+  if (const auto error = responses->first_error()) {
+    if (error->code() != Code::lease_lost) throw Error(*error);
+    throw Error(error->code(), "lost " + lock_names() + ": " + error->what(), error->detail());
   }
+  if (is_complete) return;
+  if (rides_out) throw Error(Code::unavailable, with_cause("no leader responded in time"));
+  throw Error(Code::lock_lost, lock_names() + ": " + why_expired());
 }
 
-void Acquisition::close_and_keep() {
+void Acquisition::verify_held() {
   const std::vector<LockWish> wishes = state_->options.wishes();
   const std::vector<uint64_t> held = tokens();
   for (size_t i = 0; i < held.size(); ++i) {
@@ -385,7 +414,6 @@ void Acquisition::close_and_keep() {
     throw Error(Code::lock_lost, "lost lock '" + wishes[i].name +
                                      "': the cell says that it is no longer held with this token");
   }
-  session().close();
 }
 
 Session Acquisition::session() const {

@@ -73,7 +73,7 @@ class Acquisition {
   void set_end_note(const std::string& note);
   // Closes the lease. Gives the locks back first, or with `at_least` leaves them to the cell.
   // Throws what Grant::release() throws; `unavailable` if that would wait for longer than
-  // `patience`.
+  // `patience`; `lease_lost` if the lease had already ended.
   void release(std::chrono::milliseconds patience);
   // Leaves lock and lease to whoever has their names.
   OpenedLease detach();
@@ -82,7 +82,7 @@ class Acquisition {
   struct State;
   void begin(const AcquireOptions& options, Guard* guard_process);
   void abandon(bool close_cell);
-  void close_and_keep();
+  void verify_held();
   Session session() const;
 
   Cell cell_;

@@ -12,7 +12,7 @@ from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
 from shell import Shell, running
 
-UNREACHABLE, USAGE, LOST = 69, 2, 76
+UNREACHABLE, USAGE, LOST, UNFINISHED = 69, 2, 76, 80
 SLOW_READER = "sleep 1; cat >$0; lockctl held job && touch $0.held"
 UNTIL_SIGNAL = "until [ $got ]; do sleep 0.05; done"
 
@@ -46,7 +46,7 @@ def ending_of(shell, lock):
 def test_a_reader_of_the_jobs_pipe_finishes_under_the_lock(shell, tmp_path, script):
     done = shell.run("run", "job", "--kill-grace", "300ms", "--", "bash", "-c", script,
                      tmp_path / "out")
-    assert done.returncode == 0
+    assert done.returncode == (UNFINISHED if "sleep 60" in script else 0)
     assert (tmp_path / "out").read_text() == "data\n" and (tmp_path / "out.held").exists()
     assert "keeping the lock for" in done.stderr and "(pid " in done.stderr
 
@@ -54,15 +54,29 @@ def test_a_reader_of_the_jobs_pipe_finishes_under_the_lock(shell, tmp_path, scri
 @pytest.mark.parametrize("script", ["sleep 60 &", "sleep 60 | sleep 60 &", "sleep 60 <&0 &"])
 def test_a_process_in_the_background_is_ended(shell, script):
     done = shell.run("run", "job", "--", "bash", "-c", script + " echo $!", input="")
-    assert done.returncode == 0 and not running(int(done.stdout))
+    assert done.returncode == UNFINISHED and not running(int(done.stdout))
     assert "ended what the command left running" in done.stderr
     assert ending_of(shell, "job")["note"].startswith("exit status 0; leftovers were ended: ")
+
+
+@pytest.mark.parametrize("verb, for_helper", [("run", "group"), ("elect", "all")])
+def test_a_success_that_is_cut_off_names_the_process_and_the_options(shell, verb, for_helper):
+    done = shell.run("-q", verb, "job", "--", "sh", "-c", "sleep 60 & echo $!")
+    assert done.returncode == UNFINISHED and f"(pid {int(done.stdout)})" in done.stderr
+    assert "--end-leftovers wait" in done.stderr and f"--end-leftovers {for_helper}" in done.stderr
+
+
+@pytest.mark.parametrize("options, status", [
+    ([], 3), *((["--end-leftovers", each], 0) for each in ("group", "all", "readers"))])
+def test_a_failure_or_a_chosen_policy_keeps_the_commands_status(shell, options, status):
+    done = shell.run("run", "job", *options, "--", "sh", "-c", f"sleep 60 & exit {status}")
+    assert done.returncode == status and "status 80" not in done.stderr
 
 
 def test_a_reader_whose_pipe_a_daemon_keeps_is_not_awaited(shell, tmp_path):
     script = "exec > >(cat); setsid sh -c 'until [ -e $0 ]; do sleep 0.1; done' $0 2>&1 &"
     try:
-        assert shell.code("run", "job", "--", "bash", "-c", script, tmp_path / "end") == 0
+        assert shell.code("run", "job", "--", "bash", "-c", script, tmp_path / "end") == UNFINISHED
     finally:
         (tmp_path / "end").touch()
 
@@ -119,6 +133,43 @@ def test_a_reload_does_not_end_the_wait_for_a_service(shell):
     assert job.communicate(timeout=30)[1] == "" and job.returncode == 0
 
 
+# Starts a daemon that prints its pid, and exits when the test closes its input. The command
+# substitution returns once the daemon has left the process group.
+DAEMONIZE = "exec 3<&0 4>&1; echo $(setsid -f sh -c 'echo $$; exec cat <&3 >&4');"
+
+
+def start_service(shell, script):
+    job = shell.start("elect", "daemon", "--", "bash", "-c", script, stdin=subprocess.PIPE,
+                      stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    return job, int(job.stdout.readline())
+
+
+@pytest.mark.parametrize("logger", ["", "exec > >(cat);"])
+def test_elect_leads_until_the_daemon_has_exited(shell, logger):
+    job, daemon = start_service(shell, logger + DAEMONIZE)
+    assert f"(pid {daemon})" in job.stderr.readline()
+    job.send_signal(signal.SIGHUP)
+    assert shell.code("elect", "-w", "500ms", "daemon", "--", "true") == 1
+    assert job.communicate("logged\n", timeout=30) == ("logged\n", "") and job.returncode == 0
+    assert not shell.holders("daemon")
+
+
+def test_elect_terminates_the_daemon_of_a_failed_command(shell):
+    job, daemon = start_service(shell, DAEMONIZE + "exit 3")
+    assert job.wait(30) == 3 and not running(daemon)
+
+
+@pytest.mark.parametrize("cause, status", [("signal", 128 + signal.SIGTERM), ("loss", LOST)])
+def test_elect_terminates_the_daemon_when_it_stops_leading(shell, cause, status):
+    job, daemon = start_service(shell, DAEMONIZE)
+    assert "keeping the lock for" in job.stderr.readline()
+    if cause == "signal":
+        job.terminate()
+    else:
+        assert shell.code("lease", "close", shell.holders("daemon")[0]["lease"]) == 0
+    assert job.wait(30) == status and not running(daemon)
+
+
 def test_a_hangup_that_the_job_survived_does_not_change_its_end(shell, tmp_path):
     script = f"exec > >({SLOW_READER}); trap got=1 HUP; kill -HUP $PPID; {UNTIL_SIGNAL}"
     assert shell.code("run", "job", "--", "bash", "-c", script, tmp_path / "out") == 0
@@ -143,7 +194,7 @@ def test_a_hangup_ends_a_step_but_no_daemon(shell, trap, options, step_lives):
     pids = [int(job.stdout.readline()) for _ in range(2)]
     step, daemon = sorted(pids, key=lambda pid: os.getsid(pid) == pid)
     job.send_signal(signal.SIGHUP)
-    assert job.wait(30) == int(trap[-1])
+    assert job.wait(30) == (int(trap[-1]) or (0 if options else UNFINISHED))
     assert (running(daemon), running(step)) == (True, step_lives)
 
 
@@ -182,6 +233,35 @@ def test_a_service_that_stops_by_itself_is_not_reported(shell, script, grace):
     service = "bash -c 'trap \"trap : TERM; sleep 1; exit\" TERM; echo $$; sleep 600 & wait'"
     said, note = stop_service(shell, script.format(service), grace)
     assert "SIGKILL" not in said and "kill grace" not in note
+
+
+# -- a loss ----------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("typed", ["run", "elect", "run -L closed/second", "run --at-least 1m",
+                                   "run --ride-out 1m"])
+def test_a_lease_that_was_closed_before_the_next_renewal_is_a_loss(shell, typed):
+    lock = "closed/" + typed.replace(" ", "")
+    done = shell.run(*typed.split(), lock, "--ttl", "1h", "--", "sh", "-c",
+                     "lockctl lease close $HOLDFAST_LEASE")
+    assert done.returncode == LOST and done.stderr.count(f"'{lock}'") == 1, done.stderr
+
+
+@pytest.mark.parametrize("typed", ["run", "elect", "run --at-least 1m", "run --ride-out 1m"])
+def test_after_a_forced_release_the_lease_lasts_exactly_as_long_as_the_job(shell, typed):
+    lock = "forced/" + typed.replace(" ", "")
+    step = "trap 'echo stopping; read line <&3; exit' TERM; echo started; sleep 600 & wait"
+    job = shell.start(*typed.split(), lock, "--ttl", "40s", "--kill-grace", "20s", "--", "sh", "-c",
+                      'exec 3<&0; setsid sh -c "$0" & wait', step, stdin=subprocess.PIPE,
+                      stdout=subprocess.PIPE)
+    assert job.stdout.readline() == "started\n"
+    (holder,) = shell.holders(lock)
+    assert shell.code("release-force", lock, "--token", holder["token"], "--reason", "test") == 0
+    assert job.stdout.readline() == "stopping\n"
+    assert shell.code("lease", "show", holder["lease"]) == 0
+    job.stdin.close()
+    assert job.wait(30) == LOST
+    assert shell.code("lease", "show", holder["lease"]) == LOST
 
 
 # -- the start -------------------------------------------------------------------------------------

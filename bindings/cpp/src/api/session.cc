@@ -214,18 +214,27 @@ void Session::set_end_note(std::string note) {
   });
 }
 
-void Session::close_async(Finished done) {
+void Session::close_checked_async(Finished done) {
   state_->cell->check_fork();
-  done = detail::or_ignore(std::move(done));
-  if (!state_->certainty->end()) return done(nullptr);
+  auto report = [tell = detail::report(std::move(done))](client::Outcome&& outcome) {
+    const auto* closed = std::get_if<client::Done>(&outcome);
+    if (closed == nullptr || !closed->was_lease_gone) return tell(std::move(outcome));
+    tell(client::Failure{Code::lease_lost, "the lease had already expired or been closed", {}});
+  };
+  if (!state_->certainty->end()) return report(client::Done{.was_lease_gone = true});
   state_->closed = true;
   state_->cell->start([name = state_->name()](Core& core, Ref ref, Instant now,
                                               Effects& fx) { core.close(ref, name, now, fx); },
-                      detail::report([done = std::move(done)](const Error* error) {
-                        // With the cell, its sessions are closed.
-                        if (error != nullptr && error->code() == Code::cancelled) error = nullptr;
-                        done(error);
-                      }));
+                      std::move(report));
+}
+
+void Session::close_async(Finished done) {
+  close_checked_async([done = detail::or_ignore(std::move(done))](const Error* error) {
+    // Closing the cell cancels the call, but closes its sessions too.
+    const bool is_closed =
+        error == nullptr || error->code() == Code::lease_lost || error->code() == Code::cancelled;
+    done(is_closed ? nullptr : error);
+  });
 }
 
 void Session::close() {

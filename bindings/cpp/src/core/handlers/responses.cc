@@ -106,7 +106,7 @@ void on_final_error(CoreState& s, Op& op, const base::Error& error, Effects& fx)
   }
   // The lease is already gone, so the close has succeeded.
   if (op.kind == OpKind::kClose && op.session != 0 && error.code == ErrorCode::kLeaseNotFound) {
-    return s.conclude(op, Done{}, fx);
+    return s.conclude(op, Done{.was_lease_gone = true}, fx);
   }
   fail(s, op, to_failure(error), fx);
 }
