@@ -45,8 +45,25 @@ bool has_decimal_lease(const SqlRows& found) {
   });
 }
 
-int sql(Context& context, const std::string& query) {
-  const SqlRows found = context.connect_with_default_timeout(kSqlTimeout).sql(query);
+struct SqlArgs {
+  std::string query;
+  bool stale = false;
+};
+
+SqlRows rows_of(Context& context, const SqlArgs& options) {
+  try {
+    Cell cell = context.connect_with_default_timeout(kSqlTimeout);
+    return cell.sql(options.query, {.stale = options.stale});
+  } catch (const Error& error) {
+    if (options.stale || exit_code_of(error) != kExitUnreachable) throw;
+    throw Error(error.code(),
+                std::string(error.what()) + "; to query a node without a leader, use --stale",
+                error.detail());
+  }
+}
+
+int sql(Context& context, const SqlArgs& options) {
+  const SqlRows found = rows_of(context, options);
   if (context.globals.json) {
     for (const auto& row : found.rows) context.out.line(to_json(found.columns, row));
   } else {
@@ -76,10 +93,10 @@ int sql(Context& context, const std::string& query) {
 }  // namespace
 
 void add_sql(Verbs& verbs) {
-  auto query = std::make_shared<std::string>();
+  auto options = std::make_shared<SqlArgs>();
   CLI::App* app = verbs.add(
       "sql", "Query a node's database in SQL",
-      "Runs one read-only SELECT on the first reachable node, even without a majority;\n"
+      "Runs one read-only SELECT on the first reachable node that has a leader;\n"
       "choose the node with --endpoints. The tables are leases, locks, holds, waiters,\n"
       "keys, events, client, event_owner and meta. Secrets read as NULL. -o json prints one\n"
       "object per row, with integers as strings. A query may take 10s, and --timeout\n"
@@ -92,8 +109,10 @@ void add_sql(Verbs& verbs) {
       "  lockctl sql \"SELECT lease, reason FROM shown_leases WHERE user = 'ci'\"\n"
       "  lockctl sql \"SELECT lock, count(*) FROM waiters GROUP BY lock\"\n"
       "  lockctl sql \"SELECT name, sql FROM sqlite_schema\"");
-  add_text(app, "QUERY", *query, "The SELECT statement").required();
-  verbs.on(app, [query](Context& context) { return sql(context, *query); });
+  add_text(app, "QUERY", options->query, "The SELECT statement").required();
+  add_flag(app, "--stale", options->stale,
+           "Accept possibly stale rows from a node that has no leader");
+  verbs.on(app, [options](Context& context) { return sql(context, *options); });
 }
 
 }  // namespace holdfast::cli

@@ -426,6 +426,20 @@ def test_sql_asks_the_record_and_changes_nothing(cell, shell):
     shell.run("lease", "close", got["lease"])
 
 
+def test_sql_fails_without_a_leader_unless_stale_rows_are_accepted():
+    with Cell(nodes=3) as own, Shell(own.endpoints) as shell:
+        leader = own.wait_leader()
+        survivor, other = (each for each in own.nodes if each != leader)
+        sql = ["--endpoints", own.nodes[survivor].address, "sql", "SELECT key FROM keys"]
+        assert shell.code("key", "put", "kept", "1") == DONE
+        assert shell.object(*sql) == {"key": "kept"}
+        own.kill(leader)
+        own.kill(other)
+        assert shell.object(*sql, "--stale") == {"key": "kept"}
+        refused = shell.run("--timeout", "3s", *sql)
+        assert (refused.returncode, refused.stdout) == (69, "") and "--stale" in refused.stderr
+
+
 def test_sql_reports_the_time_limit_unless_the_timeout_is_shorter(shell):
     # Each step is slow, so the query runs out of time before it runs out of steps.
     endless = ("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
@@ -456,6 +470,17 @@ def test_one_leads_and_the_next_follows(shell):
     second.terminate()
     assert second.wait(timeout=10) == 128 + signal.SIGTERM
     assert observer.object()["leader"] is None
+    observer.end()
+
+
+def test_the_holder_of_a_plain_lock_is_not_observed_as_a_leader(shell):
+    held = shell.words("acquire", "e/plain", "--ttl", "1m")
+    observer = Lines(shell, "-o", "json", "observe", "e/plain")
+    assert observer.object()["leader"] is None
+    assert shell.code("lease", "close", held["lease"]) == DONE
+    assert shell.code("run", "e/plain", "--", "true") == DONE
+    leading = shell.start("elect", "e/plain", stdout=subprocess.PIPE)
+    assert f"token={observer.object()['leader']['token']} " in leading.stdout.readline()
     observer.end()
 
 

@@ -442,7 +442,7 @@ def test_a_cell_without_a_majority_is_said_to_have_no_leader():
         done = shell.run("--timeout", "200ms", "lease", "renew", opened)
         assert done.returncode == UNREACHABLE
         assert f"{cell.nodes[leader].address}: knows no active leader" in done.stderr
-        left = shell.object("sql", "SELECT ttl_ms FROM lease")  # the record of the node asked
+        left = shell.object("sql", "--stale", "SELECT ttl_ms FROM lease")
         assert left == {"ttl_ms": "60000"}
         # What can be said of the nodes is said all the same.
         done = shell.run("-o", "json", "--timeout", "1s", "status")

@@ -63,7 +63,11 @@ std::vector<Event> Cell::history(EventsQuery query) {
 }
 
 SqlRows Cell::sql(std::string_view query) {
-  return detail::read_now<SqlRows>(*state_, client::SqlRequest{std::string(query)});
+  return sql(query, {});
+}
+
+SqlRows Cell::sql(std::string_view query, ReadOptions options) {
+  return detail::read_now<SqlRows>(*state_, client::SqlRequest{std::string(query), options.stale});
 }
 
 void Cell::why_async(std::string_view name, Callback<Why> done) {
