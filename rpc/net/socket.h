@@ -3,6 +3,8 @@
 
 #include <kj/exception.h>
 
+#include <cstdint>
+
 namespace holdfast::rpc {
 
 // The exception for an errno: DISCONNECTED if the other side, or the way to it, is gone.
@@ -14,5 +16,8 @@ void set_patience(int fd, int idle_s, int interval_s, int user_timeout_ms);
 
 // Changes only the user timeout of a TCP socket.
 void set_user_timeout(int fd, int user_timeout_ms);
+
+// How long ago the kernel last received data on a TCP socket. 0 for any other socket.
+int64_t input_age_ms(int fd);
 
 }  // namespace holdfast::rpc
