@@ -41,10 +41,8 @@ struct LinkFacts {
   std::string why_away = {};  // why there is no link; empty: there is one, maybe unresponsive
   std::string moved_to = {};  // the member's actual address, if not the configured one
   std::string refused_version = {};  // the member's version, if it precedes kOldestPeerRelease
-  // Set only on the leader: the age of the oldest chosen slot that the member has not applied, and
-  // of the oldest that it has not stored.
+  // Set only on the leader: the age of the oldest chosen slot that the member has not applied.
   base::Duration behind_for = {};
-  base::Duration unstored_for = {};
   size_t outages = 0;          // link failures since the peer started, at most kOutageWindow apart
   base::Duration up_for = {};  // since the last outage
 };

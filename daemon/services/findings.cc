@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 
@@ -564,27 +563,6 @@ bool is_heard(const Facts& facts, const LinkFacts& link) {
 bool is_down(const Facts& facts, const LinkFacts& link) {
   const bool is_awaited = !link.member.voter && !link.member.incarnation;
   return link.silent_for > (is_awaited ? kTimeToJoin : longest_silence(facts));
-}
-
-size_t may_fail(const Facts& facts, const std::vector<Verdict>& found) {
-  std::set<uint64_t> fit{facts.self.value};
-  for (const Verdict& verdict : found) {
-    if (verdict.kind == &kNoCommits) return 0;
-    if (verdict.kind->costs_vote) fit.clear();
-  }
-  rpc::BrokenLinks broken;
-  for (const LinkFacts& link : facts.links) {
-    const paxos::Replica::PeerView& view = link.view;
-    const bool is_away = !view.connected || is_down(facts, link) || keeps_failing(link);
-    const bool can_store = !view.mends && !view.is_short && link.unstored_for <= longest_lag(facts);
-    if (!link.member.voter || is_away || !can_store || lags(facts, link)) continue;
-    fit.insert(link.member.id.value);
-    for (const LinkFacts& other : facts.links) {
-      if (view.hears.empty() || std::ranges::count(view.hears, other.member.id) != 0) continue;
-      broken.emplace(link.member.id.value, other.member.id.value);
-    }
-  }
-  return rpc::voters_to_spare(fit, broken, facts.config.voters());
 }
 
 std::vector<Verdict> judge(const Facts& facts) {

@@ -42,7 +42,5 @@ std::vector<Verdict> judge(const Facts& facts);
 bool is_heard(const Facts& facts, const LinkFacts& link);
 // Whether the member has been unresponsive for so long that it or its link counts as down.
 bool is_down(const Facts& facts, const LinkFacts& link);
-// How many more voters may fail, according to what the leader knows without querying them.
-size_t may_fail(const Facts& facts, const std::vector<Verdict>& found);
 
 }  // namespace holdfast::daemon

@@ -69,7 +69,6 @@ void PeerHistory::complete_link(const Facts& facts, LinkFacts& link, base::Insta
   if (!facts.leads_in || !peer.has_joined) return;
   const base::Instant led_since = std::max(watched_since, leads_since_);
   link.behind_for = behind_for(view.applied, led_since, now);
-  link.unstored_for = behind_for(std::max(view.accepted, view.recorded), led_since, now);
 }
 
 base::Duration PeerHistory::behind_for(base::Slot reached, base::Instant since,

@@ -1,4 +1,4 @@
-// How many more voters a cell can lose. Both the leader's metric and the merged status use this.
+// How many more voters a cell can lose.
 #pragma once
 
 #include <cstddef>

@@ -142,7 +142,6 @@ def test_each_panel_has_data_and_ordinary_load_raises_no_alert(cell):
             for target in panel["targets"]:
                 wait_for(lambda: panel_data(target), target["expr"], 30, 0.2)
         wait_alerts()
-        wait_for(lambda: panel_shows("May fail") == [("may fail", "1")], "one may fail", 30, 0.2)
 
 
 @contextlib.contextmanager
@@ -181,4 +180,3 @@ def test_dead_nodes_raise_one_alert(cell):
     assert alerts() == [("HoldfastNoLeader", None)]
     assert panel_shows("Findings") == [*[("{{instance}} does not answer", "0")] * 3,
                                        ("No node answers", "1")]
-    assert panel_shows("May fail") == [("may fail", "0")]

@@ -32,8 +32,7 @@ PROMISED = {
 }
 OF_THE_PROCESS = ["cpu_seconds_total", "open_fds", "max_fds", "virtual_memory_bytes",
                   "resident_memory_bytes", "start_time_seconds"]
-ALSO = ["may_fail",
-        "damaged_rows_total", "mending", "clock_odd", "clock_disagrees", "wall_clock_differs",
+ALSO = ["damaged_rows_total", "mending", "clock_odd", "clock_disagrees", "wall_clock_differs",
         "snapshot_received_bytes", "disk_free_bytes", "disk_space_low", "peer_connected",
         "disk_stalled", "build_info", "disk_size_bytes", "is_voter", "record_backlog_ratio",
         "snapshot_size_bytes", "verifications_total", "loop_turn_seconds", "loop_stalls_total",

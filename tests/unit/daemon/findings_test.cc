@@ -44,14 +44,14 @@ void add_awaited_learner(Facts& facts, base::Duration since) {
   facts.links.push_back({facts.config.members.back(), {}, since});
 }
 
-// Each finding as code@node, with a ! if it fails /readyz; then how many may fail.
+// Each finding as code@node, with a ! if it fails /readyz, and a - if it costs the node's vote.
 std::string summary(const Facts& facts) {
-  const std::vector<Verdict> found = judge(facts);
   std::string text;
-  for (const auto& [kind, finding, peer] : found) {
-    text += fmt::format("{}@{}{} ", finding.code, finding.node, kind->fails.empty() ? "" : "!");
+  for (const auto& [kind, finding, peer] : judge(facts)) {
+    text += fmt::format("{}{}@{}{}{}", text.empty() ? "" : " ", finding.code, finding.node,
+                        kind->fails.empty() ? "" : "!", kind->costs_vote ? "-" : "");
   }
-  return text + std::to_string(may_fail(facts, found));
+  return text;
 }
 
 struct Row {
@@ -61,86 +61,80 @@ struct Row {
 
 // clang-format off
 const Row kRows[] = {
-    {"1", [](Facts&) {}},
-    {"not_founded@1! 0", [](Facts& f) { f.is_founded = f.has_leader = false; }},
-    {"no_leader@1! 0", [](Facts& f) { f.has_leader = false; third(f).silent_for = secs(9); }},
-    {"1", [](Facts& f) { f.uncommitted_for = secs(3); }},
-    {"no_commits@0! 0", [](Facts& f) { f.uncommitted_for = secs(4); }},
-    {"two_cells@0 1", [](Facts& f) { f.other_cell = {7}; }},
-    {"upgrade_unfinished@0 1", [](Facts& f) { f.level = f.config.level.next(); }},
-    {"no_redundancy@0 0",
+    {"", [](Facts&) {}},
+    {"not_founded@1!-", [](Facts& f) { f.is_founded = f.has_leader = false; }},
+    {"no_leader@1!-", [](Facts& f) { f.has_leader = false; third(f).silent_for = secs(9); }},
+    {"", [](Facts& f) { f.uncommitted_for = secs(3); }},
+    {"no_commits@0!", [](Facts& f) { f.uncommitted_for = secs(4); }},
+    {"two_cells@0", [](Facts& f) { f.other_cell = {7}; }},
+    {"upgrade_unfinished@0", [](Facts& f) { f.level = f.config.level.next(); }},
+    {"no_redundancy@0",
      [](Facts& f) { f.config.members[2].voter = third(f).member.voter = false; }},
-    {"0", [](Facts& f) { f.config.members.resize(1); f.links.clear(); }},
+    {"", [](Facts& f) { f.config.members.resize(1); f.links.clear(); }},
 
-    {"1", [](Facts& f) { third(f).silent_for = secs(4); }},
-    {"link_down@0 0", [](Facts& f) { third(f).silent_for = secs(5); }},
-    {"1", [](Facts& f) { third(f).silent_for = secs(5); f.election = secs(2); }},
-    {"1", [](Facts& f) { third(f).view.refusal = "no"; }},
-    {"node_refused@3 0",
+    {"", [](Facts& f) { third(f).silent_for = secs(4); }},
+    {"link_down@0", [](Facts& f) { third(f).silent_for = secs(5); }},
+    {"", [](Facts& f) { third(f).silent_for = secs(5); f.election = secs(2); }},
+    {"", [](Facts& f) { third(f).view.refusal = "no"; }},
+    {"node_refused@3",
      [](Facts& f) { third(f).view.refusal = "no"; third(f).silent_for = secs(5); }},
-    {"node_refused@3 0",
+    {"node_refused@3",
      [](Facts& f) { third(f).refused_version = "0.8.0"; third(f).view.connected = false; }},
-    {"no_leader@1! node_refused@3 0",
+    {"no_leader@1!- node_refused@3",
      [](Facts& f) { third(f).refused_version = "0.8.0"; f.has_leader = false; }},
-    {"1", [](Facts& f) { add_awaited_learner(f, secs(600)); }},
-    {"link_down@0 1", [](Facts& f) { add_awaited_learner(f, secs(601)); }},
-    {"tls_unset@1 1", [](Facts& f) { f.tls.lacks_setting = true; }},
-    {"restore_wait@0 1", [](Facts& f) { f.restore_wait_left_ms = 0; }},
-    {"node_moved@3 1", [](Facts& f) { third(f).moved_to = "n9:1"; }},
-    {"not_dialled@1! 1", [](Facts& f) { f.awaited_dialler = {2}; }},
+    {"", [](Facts& f) { add_awaited_learner(f, secs(600)); }},
+    {"link_down@0", [](Facts& f) { add_awaited_learner(f, secs(601)); }},
+    {"tls_unset@1", [](Facts& f) { f.tls.lacks_setting = true; }},
+    {"restore_wait@0", [](Facts& f) { f.restore_wait_left_ms = 0; }},
+    {"node_moved@3", [](Facts& f) { third(f).moved_to = "n9:1"; }},
+    {"not_dialled@1!", [](Facts& f) { f.awaited_dialler = {2}; }},
 
-    {"1", [](Facts& f) { third(f).behind_for = secs(5); }},
-    {"lagging@3 0", [](Facts& f) { third(f).behind_for = secs(6); }},
-    {"link_down@0 0", [](Facts& f) { third(f).behind_for = third(f).silent_for = secs(60); }},
-    {"link_down@0 lagging@3 0",
+    {"", [](Facts& f) { third(f).behind_for = secs(5); }},
+    {"lagging@3", [](Facts& f) { third(f).behind_for = secs(6); }},
+    {"link_down@0", [](Facts& f) { third(f).behind_for = third(f).silent_for = secs(60); }},
+    {"link_down@0 lagging@3",
      [](Facts& f) { third(f).behind_for = secs(60); third(f).silent_for = secs(9); }},
-    {"1", [](Facts& f) { f.chosen = {1000}; }},
-    {"lagging@1! 0", [](Facts& f) { f.chosen = {1001}; }},
-    {"lagging@1! 0", [](Facts& f) { f.behind_for = secs(6); }},
+    {"", [](Facts& f) { f.chosen = {1000}; }},
+    {"lagging@1!-", [](Facts& f) { f.chosen = {1001}; }},
+    {"lagging@1!-", [](Facts& f) { f.behind_for = secs(6); }},
 
-    // The other node reports these faults. The leader only counts them.
-    {"0", [](Facts& f) { third(f).view.hears = {{3}, {1}}; }},
-    {"0", [](Facts& f) { third(f).view.mends = true; }},
-    {"0", [](Facts& f) { third(f).view.is_short = true; }},
-    {"0", [](Facts& f) { third(f).unstored_for = secs(6); }},
-
-    {"disk_stalled@1! 0", [](Facts& f) { f.disk.is_stalled = true; f.behind_for = secs(6); }},
-    {"disk_stalled@1! 0", [](Facts& f) { f.disk.recording_for = secs(11); }},
-    {"1", [](Facts& f) { f.disk.probing_for = secs(3); }},
-    {"disk_stalled@1! 0", [](Facts& f) { f.disk.probing_for = secs(4); }},
-    {"disk_unwritable@1! 0", [](Facts& f) { f.disk.probe_error = "Input/output error"; }},
-    {"disk_slow@1 1", [](Facts& f) { f.disk.usual_write = secs(1) / 20; }},
-    {"disk_slow@1 0",
+    {"disk_stalled@1!-", [](Facts& f) { f.disk.is_stalled = true; f.behind_for = secs(6); }},
+    {"disk_stalled@1!-", [](Facts& f) { f.disk.recording_for = secs(11); }},
+    {"", [](Facts& f) { f.disk.probing_for = secs(3); }},
+    {"disk_stalled@1!-", [](Facts& f) { f.disk.probing_for = secs(4); }},
+    {"disk_unwritable@1!-", [](Facts& f) { f.disk.probe_error = "Input/output error"; }},
+    {"disk_slow@1", [](Facts& f) { f.disk.usual_write = secs(1) / 20; }},
+    {"disk_slow@1-",
      [](Facts& f) { f.disk.is_stalled = true; f.disk.writing_for = f.disk.usual_write = secs(3); }},
-    {"disk_stalled@1! 0",
+    {"disk_stalled@1!-",
      [](Facts& f) { f.disk.is_stalled = true; f.disk.writing_for = f.disk.usual_write = secs(4); }},
-    {"disk_low@1 1", [](Facts& f) { f.disk.space.is_low = true; }},
-    {"disk_nearly_full@1 0", [](Facts& f) { f.disk.space.is_low = f.disk.space.is_short = true; }},
-    {"damage_found@1 1", [](Facts& f) { f.disk.damaged = 1; f.disk.damage = "a row"; }},
-    {"damage_found@1! 1", [](Facts& f) { f.disk.state_is_damaged = true; }},
-    {"mending@1! 0", [](Facts& f) { f.disk.damaged = 1; f.mends_through = base::Slot{5}; }},
-    {"damage_repaired@1 1", [](Facts& f) { f.disk.damaged = 1; }},
+    {"disk_low@1", [](Facts& f) { f.disk.space.is_low = true; }},
+    {"disk_nearly_full@1-", [](Facts& f) { f.disk.space.is_low = f.disk.space.is_short = true; }},
+    {"damage_found@1", [](Facts& f) { f.disk.damaged = 1; f.disk.damage = "a row"; }},
+    {"damage_found@1!", [](Facts& f) { f.disk.state_is_damaged = true; }},
+    {"mending@1!-", [](Facts& f) { f.disk.damaged = 1; f.mends_through = base::Slot{5}; }},
+    {"damage_repaired@1", [](Facts& f) { f.disk.damaged = 1; }},
 
-    {"clock_wrong@1 1", [](Facts& f) { f.clock.verdict = paxos::ClockVerdict::kOdd; }},
-    {"clocks_differ@0 1", [](Facts& f) { f.clock.verdict = paxos::ClockVerdict::kDisputed; }},
-    {"wall_clocks_differ@0 1", [](Facts& f) { f.clock.wall_trouble = "node 2"; }},
-    {"timers_differ@0 1", [](Facts& f) { f.timer_trouble = "node 2"; }},
-    {"1", [](Facts& f) { f.starts = {.starts = 20, .crashes = 2}; }},
-    {"restarting@1 1", [](Facts& f) { f.starts = {.starts = 4, .crashes = 3}; }},
-    {"connections_full@1 0", [](Facts& f) { f.full_at = 20; }},
+    {"clock_wrong@1", [](Facts& f) { f.clock.verdict = paxos::ClockVerdict::kOdd; }},
+    {"clocks_differ@0", [](Facts& f) { f.clock.verdict = paxos::ClockVerdict::kDisputed; }},
+    {"wall_clocks_differ@0", [](Facts& f) { f.clock.wall_trouble = "node 2"; }},
+    {"timers_differ@0", [](Facts& f) { f.timer_trouble = "node 2"; }},
+    {"", [](Facts& f) { f.starts = {.starts = 20, .crashes = 2}; }},
+    {"restarting@1", [](Facts& f) { f.starts = {.starts = 4, .crashes = 3}; }},
+    {"connections_full@1-", [](Facts& f) { f.full_at = 20; }},
 
-    {"1", [](Facts& f) { add_certificate(f, 30, 8); }},
-    {"certificate_expiring@1 1", [](Facts& f) { add_certificate(f, 30, 7); }},
-    {"1", [](Facts& f) { add_certificate(f, 365, 31); }},
-    {"certificate_expiring@1 1",
+    {"", [](Facts& f) { add_certificate(f, 30, 8); }},
+    {"certificate_expiring@1", [](Facts& f) { add_certificate(f, 30, 7); }},
+    {"", [](Facts& f) { add_certificate(f, 365, 31); }},
+    {"certificate_expiring@1",
      [](Facts& f) { add_certificate(f, 7, 7); add_certificate(f, 3650, 30); }},
-    {"certificate_expired@1 1", [](Facts& f) { add_certificate(f, 30, -1); }},
-    {"tls_files_faulty@1 1", [](Facts& f) { f.tls.files_are_faulty = true; }},
-    {"open_cell@1 1", [](Facts& f) { f.tls.listens_beyond_loopback = true; }},
-    {"open_cell@1 1", [](Facts& f) { f.tls.listens_beyond_loopback = f.is_joining = true; }},
-    {"1", [](Facts& f) { f.tls.listens_beyond_loopback = f.is_joining = true;
+    {"certificate_expired@1", [](Facts& f) { add_certificate(f, 30, -1); }},
+    {"tls_files_faulty@1", [](Facts& f) { f.tls.files_are_faulty = true; }},
+    {"open_cell@1", [](Facts& f) { f.tls.listens_beyond_loopback = true; }},
+    {"open_cell@1", [](Facts& f) { f.tls.listens_beyond_loopback = f.is_joining = true; }},
+    {"", [](Facts& f) { f.tls.listens_beyond_loopback = f.is_joining = true;
                          f.tls.mode = rpc::TlsMode::kRequired; }},
-    {"plain_connections@1 1", [](Facts& f) { f.tls.plain_hosts.emplace_back(); }},
+    {"plain_connections@1", [](Facts& f) { f.tls.plain_hosts.emplace_back(); }},
 };
 // clang-format on
 
@@ -170,9 +164,9 @@ std::string summary_after(const std::string& seconds) {
     facts.applied.value = facts.chosen.value += 2;
     auto& sound = facts.links[0].view;
     sound.alive_at = now;
-    sound.applied = sound.accepted = facts.chosen;
+    sound.applied = facts.chosen;
     auto& view = third(facts).view;
-    if (second == 'a') view.applied = view.accepted = facts.chosen;
+    if (second == 'a') view.applied = facts.chosen;
     if (second == 'h') view.applied = view.applied.next();
     facts.is_founded = second != 'f';
     if (second == 'b') ++facts.leads_in.round;
@@ -195,23 +189,23 @@ std::string summary_after(const std::string& seconds) {
 TEST_CASE("judge: a fault outlasts a new connection, but not the peer's process") {
   const std::string thrice = "a_____a_____a_____a";
   const std::pair<std::string, std::string> rows[] = {
-      {"a.....a.....a.....", "1"},
-      {"a.......", "lagging@3 0"},
-      {"a.......a", "1"},
-      {"a...c..c.", "lagging@3 0"},
-      {"ahhhhhhhhhhhhhh", "lagging@3 0"},
-      {"a.....b..", "1"},
-      {"a____________", "link_down@0 0"},
-      {"a____________r..", "1"},
-      {"ffffffff_", "1"},
-      {"fa.....c.", "lagging@3 0"},
-      {"ac_c_c_c", "link_down@0 0"},
-      {"a_____a_____a", "1"},
-      {thrice, "link_down@0 0"},
-      {thrice + std::string(20, 'a'), "1"},
-      {"a_____ra_____ra_____ra", "1"},
-      {"ax_____", "node_refused@3 0"},
-      {"xa_____", "link_down@0 0"},
+      {"a.....a.....a.....", ""},
+      {"a.......", "lagging@3"},
+      {"a.......a", ""},
+      {"a...c..c.", "lagging@3"},
+      {"ahhhhhhhhhhhhhh", "lagging@3"},
+      {"a.....b..", ""},
+      {"a____________", "link_down@0"},
+      {"a____________r..", ""},
+      {"ffffffff_", ""},
+      {"fa.....c.", "lagging@3"},
+      {"ac_c_c_c", "link_down@0"},
+      {"a_____a_____a", ""},
+      {thrice, "link_down@0"},
+      {thrice + std::string(20, 'a'), ""},
+      {"a_____ra_____ra_____ra", ""},
+      {"ax_____", "node_refused@3"},
+      {"xa_____", "link_down@0"},
   };
   for (const auto& row : rows) {
     CAPTURE(row.first);
