@@ -71,6 +71,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   void drop(node::ClientRef ref) override;
   kj::Promise<base::SnapshotPart> read_snapshot(base::SnapshotId asked, uint64_t offset,
                                                 size_t max_bytes, base::Slot at_least) override;
+  void on_backup_saved() override;
   uint64_t ask_record(store::StateQuestion question,
                       std::function<void(store::StateAnswer&&)> answered) override;
   void forget_record(uint64_t name) override { questions_->forget(name); }
@@ -128,7 +129,6 @@ class Driver final : public NodeAccess, private PeerHandler {
   // Returns whether anybody was answered.
   bool answer_calls();
   void drain_writer();
-  void on_backup();
   void drain_snapshots(store::Finished& finished, base::Instant now);
   void carry_out_snapshots();
   void carry_out_comparison();

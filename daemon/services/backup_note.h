@@ -1,4 +1,4 @@
-// Records when a backup was last read completely from this node, as the modification time of an
+// Records when a client last confirmed that it had saved a backup, as the modification time of an
 // empty file in the data directory, so that it survives a restart. Only a metric depends on it.
 #pragma once
 

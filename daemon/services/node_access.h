@@ -71,6 +71,7 @@ class NodeAccess : public NodeView {
   // Of a new one: all that is applied by now, or is at `at_least`, is in it.
   virtual kj::Promise<base::SnapshotPart> read_snapshot(base::SnapshotId asked, uint64_t offset,
                                                         size_t max_bytes, base::Slot at_least) = 0;
+  virtual void on_backup_saved() {}
   // Whether all this is still there: calls may outlive it, until their connections' tasks are ended
   // with the loop.
   const std::shared_ptr<const bool>& alive() const { return alive_; }

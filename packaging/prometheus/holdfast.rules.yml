@@ -386,5 +386,5 @@ groups:
           unless on (job) up == 0
         labels: {severity: ticket}
         annotations:
-          summary: "No node has served a backup for two days."
+          summary: "No backup has been saved for two days."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#the-last-backup-is-old

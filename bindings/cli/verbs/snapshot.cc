@@ -91,15 +91,25 @@ void require_path(const std::string& path) {
     throw UsageError("FILE is empty: specify a file name, or - for stdin or stdout");
 }
 
+// The backup is usable even if the cell never learns of it, so a failure here is only reported.
+void confirm_saved(const Context& context, Cell& cell) {
+  try {
+    cell.confirm_backup();
+  } catch (const Error& error) {
+    note(context, std::string("the backup is saved, but holdfast_last_backup_age_seconds may not "
+                              "count it: ") +
+                      error.what());
+  }
+}
+
 int save(Context& context, const std::string& path, bool keeps_room) {
   require_path(path);
   BackupFile file(path);
-  // Also before the first piece: if that is the last one too, the node counts a backup.
-  if (keeps_room) file.require_room(0);
+  Cell cell = context.connect();
   uint64_t total = 0;
   {
     Progress progress(context.globals);
-    context.connect().read_snapshot([&](const SnapshotPiece& piece) {
+    cell.read_snapshot([&](const SnapshotPiece& piece) {
       if (keeps_room && piece.offset == 0) file.require_room(piece.total_bytes);
       file.write(piece.offset, piece.bytes);
       total = piece.total_bytes;
@@ -108,6 +118,7 @@ int save(Context& context, const std::string& path, bool keeps_room) {
   }
   const store::BackupInfo info = with_store([&] { return file.finish(total); });
   if (!file.is_standard_output()) print_backup(context, path, info);
+  confirm_saved(context, cell);
   return kExitDone;
 }
 

@@ -156,3 +156,17 @@ def test_keep_room_refuses_a_backup_that_would_leave_its_disk_low(shell):
         lockctl snapshot save --keep-room disk/second || { echo status $?; ls disk; }'""")
     assert "status 73" in said.stdout and "disk/second: not saved" in said.stderr
     assert said.stdout.split()[-3:] == ["filler", "first", "plain"]
+
+
+def test_a_backup_succeeds_although_the_cell_stops_before_it_is_confirmed():
+    with Cell(nodes=1) as cell:
+        cell.change("key", "put", "more than a pipe holds", "v" * 60_000)
+        command = [binary("bindings/cli/lockctl"), "--endpoints", cell.endpoints, "--timeout", "3s",
+                   "snapshot", "save", "-"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              bufsize=0) as save:
+            first = save.stdout.read(1)  # the backup is verified, and lockctl waits for the pipe
+            cell.kill(1)
+            rest, said = save.communicate(timeout=60)
+    assert save.returncode == 0 and (first + rest).startswith(b"SQLite format 3")
+    assert b"the backup is saved, but" in said

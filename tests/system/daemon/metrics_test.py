@@ -196,9 +196,10 @@ def test_the_cell_the_oldest_wait_and_the_last_backup_are_shown(tmp_path):
         shell.start("acquire", "x")
         wait_for(lambda: 0.5 < cell.value(1, "oldest_wait_seconds") < 60, "the wait grows older")
 
+        assert shell.code("snapshot", "save", "/dev/full") != 0  # fails after the last piece
         assert cell.value(1, "last_backup_age_seconds") == float("inf")
         assert shell.code("snapshot", "save", tmp_path / "backup") == 0
-        wait_for(lambda: cell.value(1, "last_backup_age_seconds") < 60, "the backup is noted")
+        assert cell.value(1, "last_backup_age_seconds") < 60
 
 
 def test_a_node_answers_while_its_file_system_does_not(tmp_path):

@@ -381,6 +381,8 @@ class HOLDFAST_API Cell {
   // A backup of the cell's whole state: the bytes of a database, piece by piece, from the leader's
   // record. If another node leads meanwhile it begins anew, with the offset 0.
   void read_snapshot(const std::function<void(const SnapshotPiece&)>& take);
+  // Call this once that backup is safely stored. It resets holdfast_last_backup_age_seconds.
+  void confirm_backup();
   // Lets every node digest its record as of one slot, which is returned: once status() shows it as
   // a node's digest_slot, the digest is there. Nodes of one cell have equal ones.
   uint64_t compare_nodes();

@@ -108,6 +108,11 @@ Response snapshot_part(wire::Operator::ReadSnapshotResults::Reader from) {
   return part;
 }
 
+Response backup_confirmed(wire::Operator::ConfirmBackupResults::Reader from) {
+  if (from.hasError()) return rpc::read_error(from.getError());
+  return BackupConfirmed{};
+}
+
 Response barrier_of(wire::Operator::BarrierResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   return Barrier{{from.getSlot()}};

@@ -18,6 +18,7 @@ Response lease_described(wire::Cell::LeaseResults::Reader from);
 Response leases_page(wire::Cell::LeasesResults::Reader from);
 Response barrier_of(wire::Operator::BarrierResults::Reader from);
 Response snapshot_part(wire::Operator::ReadSnapshotResults::Reader from);
+Response backup_confirmed(wire::Operator::ConfirmBackupResults::Reader from);
 Response key_found(wire::Cell::GetResults::Reader from);
 Response keys_page(wire::Cell::KeysResults::Reader from);
 Response policy_list(wire::Cell::PoliciesResults::Reader from);
