@@ -210,7 +210,7 @@ void Node::State::propose_slice(Instant now, Effects& fx) {
 void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
   bool may_seal = replica.writer_idle() || replica.next_slot() == replica.chosen_upto().next() ||
                   replica.slots_to_fill() > 0;
-  leader->batcher.hold_back_large(table.unrecorded_percent() >= kBulkPercent);
+  leader->batcher.hold_back_large(backlog_percent() >= kBulkPercent);
   while (leader->batcher.ready() && replica.can_propose() && (may_seal || leader->batcher.full())) {
     if (leader->force_sealed_ms) return;  // L7: its outcome decides what time it is
     locks::Batch batch = leader->batcher.seal(cell_time_ms(now), wall.ms);

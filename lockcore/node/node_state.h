@@ -133,6 +133,7 @@ struct Node::State {
   void tell_applied(const locks::Batch* own, base::Instant now, Effects& fx);
   void finish_endings(const locks::Batch& batch);
   void finish_checkpoints(const locks::Batch& batch, base::Instant now);
+  unsigned backlog_percent() const;  // of what one write of state.db may hold
   bool can_record() const;
   bool must_record_first(base::Instant now) const;
   void record(base::Instant now, Effects& fx);
@@ -162,6 +163,11 @@ struct Node::State {
   // A barrier that was applied, to be recorded before anything behind it is applied; 0: none.
   base::Slot barrier;
   base::Slot record_soon;  // through here somebody waits for it
+  struct Backlog {
+    uint64_t events = 0;
+    uint64_t command_bytes = 0;
+  } backlog;  // applied since the last write was handed to the driver
+  bool keeps_records_small = false;
 
   // -- a snapshot that is checked, not yet in use. While it is being installed nothing is applied
   // or recorded.

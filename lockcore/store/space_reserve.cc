@@ -26,14 +26,10 @@ constexpr uint64_t kLeastRoom = 16 * 1024 * 1024;
 // The space allowed for the WAL during a snapshot is capped at a quarter of the disk. Otherwise a
 // small disk would count as low even when empty.
 constexpr uint64_t kSnapshotWalPart = 4;
-// Estimates of how many bytes state.db writes per byte of commands. At least 2.5: a value is stored
-// in its key's row and in its event, and the other columns add half as much. Until a write has been
-// measured, assume the bad case in which each value of just over 1 kB takes a 4 kB page.
-constexpr double kLeastCopies = 2.5;
-constexpr double kFirstCopies = 6;
-constexpr double kMostCopies = 16;
-// The smallest write that is measured. Smaller ones are dominated by page overhead.
-constexpr uint64_t kMeasuredBytes = 256 * 1024;
+// The bytes of state.db that one byte of commands is assumed to take. This is the worst case for
+// keys: a value of just over 1 kB takes a 4 kB overflow page, a part of a leaf page, and an event.
+// Earlier writes are no guide, because the next values may have another size.
+constexpr uint64_t kRowBytesPerByte = 7;
 // The bytes that a busy cell may still propose before the leader hears that a disk is nearly full.
 constexpr uint64_t kBytesUnderWay = 2 * base::kMaxBytesInFlight;
 // accept() checks the disk at most once per kBetweenLooks, and only within kFarFromFull of full.
@@ -59,7 +55,6 @@ SpaceReserve::SpaceReserve(std::string dir, FileSystem& files, Clock clock)
       path_(dir_ + "/" + kReserveFile),
       files_(files),
       clock_(std::move(clock)),
-      pending_{.copies = kFirstCopies},
       kept_(files.bytes(path_)) {
   if (!judge(files_.room(dir_))) give_up();
   shown_ = space_;
@@ -69,7 +64,7 @@ SpaceReserve::SpaceReserve(std::string dir, FileSystem& files, Clock clock)
 uint64_t SpaceReserve::Pending::bytes_to_come(bool takes_free_pages) const {
   const uint64_t under_way = std::min(accepted, kBytesUnderWay);
   const uint64_t of_log = std::min(accepted, LogDb::kWalBytes) + under_way;
-  const auto rows = static_cast<uint64_t>(copies * static_cast<double>(accepted + under_way));
+  const uint64_t rows = kRowBytesPerByte * (accepted + under_way);
   const uint64_t of_wal = rows - std::min(rows, record.free_wal);
   const uint64_t of_main = rows - std::min(rows, takes_free_pages ? record.free_pages : 0);
   return of_log + of_wal + of_main + record.uncopied;
@@ -91,6 +86,9 @@ bool SpaceReserve::judge(const Room& room) {
   // a larger disk, would hide that this disk is full.
   space_.free = room.free + std::min(kept_, reserve);
   space_.is_low = space_.free < low_mark(room.size, now.record.bytes, space_.is_low);
+  // A transaction may copy every page of state.db into the WAL, even if it only deletes. New rows
+  // count twice, so that the node slows a burst down well before it would have to reject it.
+  space_.is_tight = space_.free < kLow * reserve + now.record.bytes + 2 * now.bytes_to_come(false);
   // Free pages can hold new rows, but not the WALs or the log, which need real free space.
   const uint64_t with_pages = (space_.is_short ? kEnough : kShort) * reserve;
   const uint64_t without_pages = reserve + (space_.is_short ? reserve / 4 : 0);
@@ -120,21 +118,16 @@ void SpaceReserve::accept(base::Slot through, uint64_t bytes) {
     to_come = pending_.bytes_to_come(false);
   }
   const std::lock_guard lock(mutex_);
-  const bool is_near = space_.free < kFarFromFull + to_come;
+  const bool is_near = space_.free < kFarFromFull + 2 * to_come;
   if (is_near && clock_() - looked_at_ >= kBetweenLooks) look_locked();
 }
 
-void SpaceReserve::recorded(base::Slot through, uint64_t wal_bytes, const FileUse& record) {
+void SpaceReserve::recorded(base::Slot through, const FileUse& record) {
   const std::lock_guard lock(pending_mutex_);
-  uint64_t bytes = 0;
   for (; !accepted_.empty() && accepted_.front().first <= through; accepted_.pop_front()) {
-    bytes += accepted_.front().second;
+    pending_.accepted -= accepted_.front().second;
   }
-  pending_.accepted -= bytes;
   pending_.record = record;
-  if (bytes < kMeasuredBytes) return;
-  const double measured = static_cast<double>(wal_bytes) / static_cast<double>(bytes);
-  pending_.copies = std::clamp(measured, kLeastCopies, kMostCopies);
 }
 
 void SpaceReserve::set_record(const FileUse& record) {
@@ -164,7 +157,8 @@ SpaceReserve::Space SpaceReserve::look_locked() {
     const std::lock_guard lock(pending_mutex_);
     shown_ = space_;
   }
-  const bool has_changed = space_.is_low != before.is_low || space_.is_short != before.is_short;
+  const bool has_changed = space_.is_low != before.is_low || space_.is_short != before.is_short ||
+                           space_.is_tight != before.is_tight;
   if (has_changed && on_change_) on_change_();
   return space_;
 }

@@ -4,9 +4,8 @@
 // and renewals continue for a long time. The file is recreated once there is enough space again.
 //
 // A command uses most of its space long after it was accepted: its rows reach state.db's WAL a
-// second later, and the main file later still. That space is counted in advance, based on how much
-// the last large write took. Free pages in state.db count as free space, so deleting keys ends a
-// shortage.
+// second later, and the main file later still. That space is counted in advance, for the worst
+// case. Free pages in state.db count as free space, so deleting keys ends a shortage.
 //
 // SpaceReserve is thread-safe. It queries the file system at most a few hundred times a second.
 #pragma once
@@ -53,12 +52,13 @@ class SpaceReserve {
     uint64_t free = 0;       // including the reserve
     bool is_low = false;     // space should be freed: a snapshot might not fit
     bool is_short = false;   // nearly full: no data may be added
+    bool is_tight = false;   // a large transaction of state.db might not fit into its WAL
     uint64_t available = 0;  // excluding the reserve
     uint64_t history = 0;    // see FileUse
     bool operator==(const Space&) const = default;
   };
   Space space() const;  // as of the last check; never waits for the disk
-  // Sets a callback, which runs on whichever thread finds that is_low or is_short has changed.
+  // Sets a callback, which runs on whichever thread finds that a flag of Space has changed.
   void on_change(std::function<void()> call);
 
   Space look();
@@ -66,8 +66,8 @@ class SpaceReserve {
   bool has_room_for(uint64_t bytes);
   // Reports that `bytes` of commands, through slot `through`, are about to be written to log.db.
   void accept(base::Slot through, uint64_t bytes);
-  // Reports that state.db is written through slot `through`, which added `wal_bytes` to its WAL.
-  void recorded(base::Slot through, uint64_t wal_bytes, const FileUse& record);
+  // Reports that state.db is written through slot `through`.
+  void recorded(base::Slot through, const FileUse& record);
   // Call this after any other change of state.db's files, such as a checkpoint.
   void set_record(const FileUse& record);
 
@@ -75,7 +75,6 @@ class SpaceReserve {
   // The data that has yet to be written, and the space that state.db's files already have for it.
   struct Pending {
     uint64_t accepted = 0;  // bytes of commands that state.db doesn't have yet
-    double copies = 0;      // bytes of rows written per byte of commands
     FileUse record;
 
     uint64_t bytes_to_come(bool takes_free_pages) const;

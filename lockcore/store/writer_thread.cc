@@ -295,10 +295,8 @@ struct WriterThreads::Impl {
     const SpaceReserve::Space room = space ? space->space() : SpaceReserve::Space{};
     keeper->checkpoint_if_due(room.is_short);  // writes that queued up must not add up in the WAL
     if (room.is_short) state.shrink_history(share_of_disk(room.size));
-    const uint64_t before = state.wal_bytes();
     state.write(write);
-    const uint64_t added = state.wal_bytes() - std::min(before, state.wal_bytes());
-    if (space) space->recorded(write.meta.applied, added, state.use());
+    if (space) space->recorded(write.meta.applied, state.use());
     outbox.report([&](Finished& finished) {
       finished.recorded = write.meta.applied;
       finished.spent_state.push_back(std::move(write));

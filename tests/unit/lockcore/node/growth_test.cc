@@ -120,3 +120,35 @@ TEST_CASE("growth: a command that was let in before the disk ran short is refuse
   CHECK(error_of(bench.answers.commands.at(queued)) == ErrorCode::kResourceExhausted);
   CHECK_FALSE(bench.node(0).table().key("b").has_value());
 }
+
+TEST_CASE("growth: with small records, apply waits for state.db after 1000 events or 1 MiB") {
+  for (const auto& [value_bytes, keys] : {std::pair<size_t, size_t>{1, 100}, {60'000, 2}}) {
+    CAPTURE(value_bytes);
+    Bench bench(1);
+    const auto client = bench.register_client(bench.elect());
+    bench.node(0).keep_records_small(true);
+    bench.record_stalled[0] = true;
+    std::vector<ClientRef> refs;
+    for (uint64_t number = 1; number <= 40; ++number) {
+      locks::Txn txn;
+      for (size_t key = 0; key < keys; ++key) {
+        txn.then.push_back({locks::TxnOp::Kind::kPut,
+                            std::to_string(key),
+                            std::string(value_bytes, 'v'),
+                            {},
+                            false});
+      }
+      refs.push_back(bench.command(0, make(client, number, txn)));
+      bench.settle();
+    }
+    CHECK_FALSE(bench.answers.commands.contains(refs[20]));  // one record in progress, one waiting
+
+    const ClientRef renewal = bench.renew(0, {});
+    bench.settle();
+    CHECK(bench.answers.renewals.contains(renewal));
+
+    bench.record_stalled[0] = false;
+    bench.pass_ms(100);
+    for (const ClientRef ref : refs) CHECK_FALSE(error_of(bench.answers.commands.at(ref)));
+  }
+}

@@ -114,12 +114,37 @@ TEST_CASE("space: what is accepted counts until it is in the main file of state.
   CHECK_FALSE(reserve->look().is_short);
   reserve->accept({2}, 9 * kMb);
   CHECK(reserve->look().is_short);
-  reserve->recorded({1}, 2 * kMb, {});
+  reserve->recorded({1}, {});
   CHECK(reserve->look().is_short);
-  reserve->recorded({2}, 18 * kMb, {.uncopied = 60 * kMb});
+  reserve->recorded({2}, {.uncopied = 60 * kMb});
   CHECK(reserve->look().is_short);
   reserve->set_record({});
   CHECK_FALSE(reserve->look().is_short);
+}
+
+TEST_CASE("space: a write that took little doesn't make the next commands count for less") {
+  Disk d;
+  const auto reserve = d.open();
+  reserve->accept({1}, 1 * kMb);
+  reserve->recorded({1}, {});
+  reserve->accept({2},
+                  6 * kMb);  // 34 MB in the WAL and in the main file, with values of 1100 bytes
+  CHECK(reserve->look().is_short);
+}
+
+TEST_CASE("space: it is tight if the WAL couldn't hold all of state.db, or twice what is to come") {
+  Disk d;
+  d.disk.set_capacity(400 * kMb);
+  const auto reserve = d.open();
+  CHECK_FALSE(reserve->look().is_tight);
+  reserve->accept({1}, 12 * kMb);
+  CHECK(reserve->look().is_tight);
+  CHECK_FALSE(reserve->space().is_short);
+  reserve->recorded({1}, {.bytes = 70 * kMb});
+  CHECK_FALSE(reserve->look().is_tight);
+  CHECK(d.changes == 2);
+  reserve->set_record({.bytes = 350 * kMb});
+  CHECK(reserve->look().is_tight);
 }
 
 TEST_CASE("space: a start on a full disk finds what was kept back, and uses it") {
@@ -164,7 +189,7 @@ TEST_CASE("space: a node that stops to take in what grows lives on as the disk f
         }
         write.events = std::make_shared<const base::EventRows>(std::move(events));
         state.write(write);
-        reserve->recorded({slot}, state.wal_bytes(), state.use());
+        reserve->recorded({slot}, state.use());
         state.checkpoint();
         reserve->set_record(state.use());
       };
