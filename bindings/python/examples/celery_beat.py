@@ -2,7 +2,7 @@
 
 Start this on every machine. One beat runs; another takes over if it exits or its machine dies:
 
-    lockctl elect --end-leftovers group beat -- celery -A celery_beat beat
+    lockctl elect --end-leftovers all beat -- celery -A celery_beat beat
 
 That needs no change to the program. But a slow task can still be running when the next one is due,
 and @holdfast.only_one prevents that. Start workers as usual:
