@@ -13,6 +13,7 @@ Each module imports only those above it:
     backup_file   reads a backup's cell, age and revision
     transfer      the input and output of `kubectl exec`
     kubectl       runs kubectl in one context and namespace
+    holders       compares the old cell's leases with --longest-ttl
     lease         lets only one changing command run at a time
     plan          steps, and the confirmation before them
     cluster       the StatefulSet, its pods and claims, and holdfast-ids

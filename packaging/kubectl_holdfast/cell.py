@@ -11,8 +11,10 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from . import holders
 from .cluster import NAME, Cluster, pod_name
-from .console import Failure, NotYet, one_line
+from .console import Failure, NotYet, one_line, say
+from .holders import Holder
 from .kubectl import Json, Kubectl, Unreachable
 
 STATUS_TIMEOUT_S, CHANGE_TIMEOUT_S = 5, 30
@@ -35,17 +37,24 @@ class Refused(Failure):
         self.error = error
 
 
-def find_object(output: bytes) -> Json | None:
-    """lockctl's result on stdout, or its error on stderr, among warnings and kubectl's words."""
+def find_objects(output: bytes) -> list[Json]:
+    """lockctl's results on stdout, or its notes and error on stderr, among kubectl's words."""
+    found = []
     for line in output.splitlines():
         if line.startswith(b"{"):
             with contextlib.suppress(ValueError):
-                return dict(json.loads(line))
-    return None
+                found.append(dict(json.loads(line)))
+    return found
 
 
 def find_error(stderr: bytes) -> Json | None:
-    return (find_object(stderr) or {}).get("error")
+    return next((each["error"] for each in find_objects(stderr) if "error" in each), None)
+
+
+def say_notes(stderr: bytes) -> None:
+    for each in find_objects(stderr):
+        if "note" in each:
+            say(f"  lockctl: {each['note']['message']}")
 
 
 @dataclass(frozen=True)
@@ -129,16 +138,19 @@ class Cell:
         return f"{pod_name(index)}.{NAME}.{self._kubectl.namespace}.svc:7420"
 
     def _lockctl(self, index: int, timeout_s: int, *arguments: str) -> Json:
+        return self._lockctl_rows(index, timeout_s, *arguments)[0]
+
+    def _lockctl_rows(self, index: int, timeout_s: int, *arguments: str) -> list[Json]:
         done = self._kubectl.exec(pod_name(index), *UNLESS_IDLE, "lockctl", "-o", "json",
                                   "--timeout", f"{timeout_s}s", *arguments,
                                   timeout_s=timeout_s + EXEC_ALLOWANCE_S)
         if done.returncode == EXIT_IDLE:
             raise NotYet(f"{pod_name(index)} is in maintenance")
         # `members` prints its result even if it then fails because it has found two cells.
-        if result := find_object(done.stdout):
-            return result
+        if rows := find_objects(done.stdout):
+            return rows
         if done.returncode == 0:  # `acl` prints no result
-            return {}
+            return [{}]
         error = find_error(done.stderr)
         if error is None:
             raise Unreachable(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
@@ -200,13 +212,10 @@ class Cell:
         return bool(own and own.leader and own.cell == view.cell and own.own
                     and own.own.id == member.id and not own.own.is_empty)
 
-    def leases(self, view: View) -> list[Json]:
-        done = self._kubectl.exec(pod_name(view.pod), "lockctl", "-o", "json", "--timeout",
-                                  f"{CHANGE_TIMEOUT_S}s", "lease", "ls",
-                                  timeout_s=CHANGE_TIMEOUT_S + EXEC_ALLOWANCE_S)
-        if done.returncode != 0:
-            raise NotYet(f"can't list the leases in {pod_name(view.pod)}: {one_line(done.stderr)}")
-        return [json.loads(line) for line in done.stdout.splitlines()]
+    def leases(self, leader: int) -> tuple[int, list[Holder]]:
+        """The number of leases, and the holders with the longest TTL plus lock-delay."""
+        rows = self._lockctl_rows(leader, CHANGE_TIMEOUT_S, "sql", holders.QUERY)
+        return int(rows[0]["leases"]), [Holder.of(row) for row in rows if row["lease"]]
 
     def enable_rules(self, administrator: str) -> None:
         """Safe to repeat."""

@@ -35,7 +35,7 @@ COMMANDS = {
 }
 DEFAULTS = {"namespace": None, "context": None, "kubeconfig": None, "dry_run": False, "yes": False,
             "filename": Path("statefulset.yaml"), "timeout": 300.0, "longest_ttl": None,
-            "discard_volume": False, "no_tls": False}
+            "discard_volume": False, "no_tls": False, "holders_stopped": False}
 UNITS_S = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 DURATION_PART = r"([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)"
 
@@ -84,8 +84,11 @@ def add_options(parser: argparse.ArgumentParser, command: str | None) -> None:
         help="how long each step may wait (default: 5m)")
     if command in (None, "restore", "recover"):
         add("--longest-ttl", type=duration, metavar="DURATION",
-            help="required by restore and recover: the longest TTL that any client uses. The new "
-                 "cell starts that long after the last old daemon has stopped")
+            help="required by restore and recover: the longest TTL plus lock-delay in use. The "
+                 "new cell starts that long after the last old daemon has stopped")
+        add("--holders-stopped", action="store_true",
+            help="for restore and recover: continue although the old cell's data shows holders "
+                 "that can outlast --longest-ttl, because you have stopped them")
     if command in (None, "install"):
         add("--no-tls", action="store_true",
             help="for install: turn TLS off in the manifest, so that anyone who reaches the pods "
@@ -133,8 +136,10 @@ def run(options: argparse.Namespace) -> None:
         "scale": lambda: scale.plan(deployment, options.size),
         "replace": lambda: replace.plan(deployment, options.pod, options.discard_volume),
         "backup": lambda: backup.plan(deployment, options.file),
-        "restore": lambda: restore.plan(deployment, backup_file(), options.longest_ttl),
-        "recover": lambda: restore.plan(deployment, Survivor(deployment), options.longest_ttl),
+        "restore": lambda: restore.plan(deployment, backup_file(), options.longest_ttl,
+                                        options.holders_stopped),
+        "recover": lambda: restore.plan(deployment, Survivor(deployment), options.longest_ttl,
+                                        options.holders_stopped),
         "abort": lambda: abort.plan(deployment),
     }
 

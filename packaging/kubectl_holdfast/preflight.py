@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import contextlib
 
-from .cell import View
+from .cell import Refused, View
 from .cluster import IDS, MAINTENANCE, NAME, TLS, Claim, Container, Pod, StatefulSet, claim_name
 from .console import Failure, NotYet
 from .deployment import Deployment
 from .diagnosis import scale_up_advice
+from .holders import require_covered
 from .journal import JOURNAL, Progress
 from .lease import LEASE
 from .tls import require_secret
@@ -98,7 +99,8 @@ def refuse_external_members(views: list[View]) -> None:
                           "and repeat this command once the pods are gone")
 
 
-def check_old_cell(deployment: Deployment, progress: Progress, view: View | None) -> list[str]:
+def check_old_cell(deployment: Deployment, progress: Progress, view: View | None,
+                   holders_stopped: bool) -> list[str]:
     """Refuses a TTL that the cell shows to be too short. Returns notes on what will be replaced."""
     if progress.applies_manifest:
         return ["this namespace has no cell to stop. If the source's cell still runs elsewhere, "
@@ -109,17 +111,15 @@ def check_old_cell(deployment: Deployment, progress: Progress, view: View | None
         return [f"the cell has no leader: {states or 'it has no pods'}.",
                 ("if a majority of this cell's volumes is intact, start their pods instead, which "
                  f"loses no data. {scale_up_advice(deployment.cluster)}").rstrip()]
+    assert view.leader and view.leader.pod is not None
     try:
-        leases = deployment.cell.leases(view)
-    except NotYet as error:  # a broken cell must not prevent its own replacement
-        return [f"cell {view.cell} has a leader, but --longest-ttl wasn't checked: {error}"]
-    longest = max((lease for lease in leases if lease["holdCount"]), default=None,
-                  key=lambda lease: int(lease["ttlMs"]))
-    if longest and longest["ttlMs"] > round(progress.longest_ttl_s * 1000):
-        raise Failure(f"lease {longest['lease']} holds a lock with a TTL of "
-                      f"{longest['ttlMs'] / 1000:g}s, so its holder could overlap the next one. "
-                      "Raise --longest-ttl, or stop that holder and close its lease")
-    return [f"cell {view.cell} is working: it has a leader and {len(leases)} leases. Its holders "
+        count, holders = deployment.cell.leases(view.leader.pod)
+    except (NotYet, Refused) as error:  # a broken cell must not prevent its own replacement
+        return [f"cell {view.cell} has a leader, but its leases can be checked only after it has "
+                f"stopped: {error}"]
+    if not holders_stopped:
+        require_covered(holders, progress.longest_ttl_s)
+    return [f"cell {view.cell} is working: it has a leader and {count} leases. Its holders "
             "will lose their locks, and its keys and rules will be replaced."]
 
 

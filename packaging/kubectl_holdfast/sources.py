@@ -22,6 +22,7 @@ class Source(Protocol):
     command: str
     description: str
     identity: str  # a resumed run must have the same
+    needs_volumes: bool  # `choose_stage` must get the contents of every usable volume
 
     def check_before_stopping(self, template: Container, pod_count: int) -> None:
         """Raises Failure if the command would be a mistake, or couldn't finish."""
@@ -29,7 +30,7 @@ class Source(Protocol):
     def notes(self, cells: set[str]) -> list[str]:
         """Describes the source for the plan. The pods now belong to `cells`."""
 
-    def choose_stage(self, volumes: list[Volume]) -> int:
+    def choose_stage(self, volumes: list[Volume], found: dict[Volume, Contents]) -> int:
         """Checks the source and the free space. Returns the pod that generates the directories."""
 
     def provide(self, stage: Volume) -> str:
@@ -47,6 +48,7 @@ def require_space(volumes: list[Volume], stage: Volume, source_bytes: int, cell_
 
 class BackupFile:
     command = "restore"
+    needs_volumes = False
 
     def __init__(self, deployment: Deployment, path: Path) -> None:
         self._deployment = deployment
@@ -85,14 +87,14 @@ class BackupFile:
                     if pod.is_ready or (pod.is_running and volume.space()):
                         volumes.append(volume)
             if volumes:
-                self.choose_stage(volumes)
+                self.choose_stage(volumes, {})
 
         # Pods in maintenance have nothing to stop, and are checked in the next step.
         is_serving = any(pod.is_ready for pod in deployment.cluster.pods().values())
         if is_serving or not deployment.cluster.ids_or_defaults().in_maintenance:
             deployment.wait("a pod to check the backup", check, "Nothing was changed.")
 
-    def choose_stage(self, volumes: list[Volume]) -> int:
+    def choose_stage(self, volumes: list[Volume], found: dict[Volume, Contents]) -> int:
         stage = max(volumes, key=lambda volume: volume.space().free)
         try:
             if not self._is_verified:
@@ -112,6 +114,7 @@ class Survivor:
     command = "recover"
     description = "the volume with the newest data"
     identity = "volumes"
+    needs_volumes = True
 
     def __init__(self, deployment: Deployment) -> None:
         self._deployment = deployment
@@ -145,18 +148,7 @@ class Survivor:
             raise Failure("no volume has any data. Use `kubectl holdfast restore` with a backup")
         return bool(views)
 
-    def choose_stage(self, volumes: list[Volume]) -> int:
-        found: dict[Volume, Contents] = {}
-        for volume in volumes:
-            size = volume.space().databases
-            try:
-                contents = volume.inspect(DATA_DIR, size) if size else Contents(0, 0, 0)
-            except Unusable as error:
-                say(f"  {volume.pod} has no usable data: {error}")
-                continue
-            say(f"  {volume.pod} has " + (f"slot {contents.slot}" if contents.slot else "no data"))
-            if contents.slot:
-                found[volume] = contents
+    def choose_stage(self, volumes: list[Volume], found: dict[Volume, Contents]) -> int:
         if not found:
             raise Failure("no volume has usable data. Use `kubectl holdfast restore` with a backup")
         # Within a cell, revisions grow with slots. A volume left from before an earlier restore

@@ -1,5 +1,9 @@
 #include "bindings/cli/text/json.h"
 
+#include <algorithm>
+#include <set>
+
+#include "lockcore/base/lease_text.h"
 #include "lockcore/locks/validate.h"
 #include "lockcore/store/new_cell.h"
 
@@ -10,6 +14,33 @@ rpc::JsonWriter new_object() {
   rpc::JsonWriter out;
   out.begin_object();
   return out;
+}
+
+rpc::JsonWriter begin_backup(const std::string& file, const store::BackupInfo& info) {
+  rpc::JsonWriter out = new_object();
+  out.text("file", file).large("slot", info.meta.applied.value);
+  out.large("revision", info.meta.revision.value).large("at", info.meta.wall_ms);
+  out.count("leases", info.leases).count("locks", info.locks).count("holds", info.holds);
+  out.count("waiters", info.waiters).count("clients", info.clients).count("events", info.events);
+  out.count("bytes", info.bytes);
+  return out;
+}
+
+// The live leases that have a lock or a key, by descending TTL plus lock-delay.
+std::vector<const base::LeaseRow*> longest_holders(const base::StateRows& rows) {
+  constexpr size_t kMaxHolders = 20;
+  std::set<base::LeaseId> in_use;
+  for (const base::HoldRow& hold : rows.holds) in_use.insert(hold.lease);
+  for (const base::KeyRow& key : rows.keys) in_use.insert(key.lease);
+  std::vector<const base::LeaseRow*> holders;
+  for (const base::LeaseRow& lease : rows.leases) {
+    if (lease.ended == 0 && in_use.contains(lease.id)) holders.push_back(&lease);
+  }
+  std::ranges::stable_sort(holders, std::greater{}, [](const base::LeaseRow* lease) {
+    return lease->ttl_ms + lease->lock_delay_ms;
+  });
+  holders.resize(std::min(holders.size(), kMaxHolders));
+  return holders;
 }
 
 }  // namespace
@@ -102,12 +133,20 @@ std::string to_json(const CheckResult& result) {
 }
 
 std::string backup_to_json(const std::string& file, const store::BackupInfo& info) {
-  rpc::JsonWriter out = new_object();
-  out.text("file", file).large("slot", info.meta.applied.value);
-  out.large("revision", info.meta.revision.value).large("at", info.meta.wall_ms);
-  out.count("leases", info.leases).count("locks", info.locks).count("holds", info.holds);
-  out.count("waiters", info.waiters).count("clients", info.clients).count("events", info.events);
-  return out.count("bytes", info.bytes).end_object().take();
+  return begin_backup(file, info).end_object().take();
+}
+
+std::string directory_to_json(const std::string& dir, const store::BackupInfo& info,
+                              const base::StateRows& rows) {
+  rpc::JsonWriter out = begin_backup(dir, info);
+  out.flag("rulesEnabled", info.meta.rules_enabled).begin_array("longestHolders");
+  for (const base::LeaseRow* lease : longest_holders(rows)) {
+    out.begin_object().text("lease", base::lease_text(lease->id));
+    out.count("ttlMs", lease->ttl_ms).count("lockDelayMs", lease->lock_delay_ms);
+    out.text("host", lease->owner->host).count("pid", lease->owner->pid);
+    out.text("program", lease->owner->program).end_object();
+  }
+  return out.end_array().end_object().take();
 }
 
 std::string restored_to_json(uint64_t node, const std::string& dir, const store::NewCell& cell) {

@@ -10,6 +10,10 @@
 #include "holdfast/holdfast.h"
 #include "rpc/results/to_json.h"
 
+namespace holdfast::base {
+struct StateRows;
+}  // namespace holdfast::base
+
 namespace holdfast::store {
 struct BackupInfo;
 struct NewCell;
@@ -62,6 +66,9 @@ std::string to_json(const OpenedLease& lease);
 std::string to_json(const LockInfo& lock, const Estimates& estimates = {});
 std::string to_json(const BenchResult& result);
 std::string backup_to_json(const std::string& file, const store::BackupInfo& info);
+// A stopped node's data directory, with what a new cell must take into account.
+std::string directory_to_json(const std::string& dir, const store::BackupInfo& info,
+                              const base::StateRows& rows);
 // A directory that was made for a node of the new cell.
 std::string restored_to_json(uint64_t node, const std::string& dir, const store::NewCell& cell);
 std::string to_json(const Membership& membership);

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
+#include <filesystem>
 #include <memory>
 
 #include "bindings/cli/backup/backup_file.h"
@@ -21,6 +22,7 @@
 #include "lockcore/base/kinship.h"
 #include "lockcore/locks/rule_table.h"
 #include "lockcore/store/new_cell.h"
+#include "lockcore/store/state_db.h"
 #include "rpc/address.h"
 #include "rpc/typed_text.h"
 
@@ -165,7 +167,14 @@ void add_inspect(Verbs& verbs, CLI::App* group) {
   add_text(app, "FILE", *path, kSourceHelp).required();
   verbs.on(app, [path](Context& context) {
     Scratch scratch;
-    print_backup(context, *path, open_source(context, *path, scratch).info);
+    const BackupSource source = open_source(context, *path, scratch);
+    std::error_code ignored;
+    if (context.globals.json && *path != "-" && std::filesystem::is_directory(*path, ignored)) {
+      const auto contents = with_store([&] { return store::StateDb::inspect(source.file); });
+      context.out.line(directory_to_json(*path, source.info, contents.rows));
+    } else {
+      print_backup(context, *path, source.info);
+    }
     return kExitDone;
   });
 }

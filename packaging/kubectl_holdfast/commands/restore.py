@@ -34,11 +34,12 @@ from ..cluster import (FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE
                        pod_name)
 from ..console import Failure, NotYet, say
 from ..deployment import START_OVER_ADVICE, Deployment
+from ..holders import require_covered
 from ..journal import ABORTED, ABORTING, COPYING, GENERATING, STARTING, STOPPING, Progress
 from ..maintenance import Maintenance
 from ..plan import Plan
 from ..sources import Source
-from ..volume import Volume
+from ..volume import Contents, NoSpace, Unusable, Volume
 from ..waiting import GaveUp, wait
 from . import abort
 
@@ -49,9 +50,10 @@ class OldImage(Failure):
     """A pod's lockctl can't create the new cell."""
 
 
-def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
+def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
+         holders_stopped: bool) -> Plan:
     progress = load_progress(deployment, source, longest_ttl_s)
-    restore, manifest = Restore(deployment, source, progress), deployment.manifest
+    restore, manifest = Restore(deployment, source, progress, holders_stopped), deployment.manifest
     steps = Plan("The new cell is running, and all its locks are free. Restart Go, Node and Java "
                  "clients, and repeat any bans and rule changes that the source lacks.")
     is_new = progress.applies_manifest and progress.phase == STOPPING
@@ -72,7 +74,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
         source.check_before_stopping(stateful_set.container, restore.pod_count)
         preflight.refuse_external_members(views)
         steps.premise = view.cell if view else ""
-        steps.notes += preflight.check_old_cell(deployment, progress, view)
+        steps.notes += preflight.check_old_cell(deployment, progress, view, holders_stopped)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
         restore.refuse_if_new_cell_has_run(asks_all=False)
@@ -89,7 +91,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float) -> Plan:
                   + f", so that {restore.pod_count} pods run without daemons", restore.stop, view)
         if progress.phase != COPYING:
             steps.add(f"create a new cell of {SIZE} nodes from {source.description}, without "
-                      "leases or locks", restore.generate)
+                      "leases or locks", restore.generate, view)
         steps.add(f"copy the new cell to {pod_name(0)} to {pod_name(SIZE - 1)}, beside their files",
                   restore.copy)
         steps.add(f"wait until {progress.longest_ttl_s:g}s have passed since the last daemon "
@@ -139,9 +141,10 @@ def advice_on_starting_over(progress: Progress) -> str:
 
 
 class Restore(Maintenance):
-    def __init__(self, deployment: Deployment, source: Source, progress: Progress) -> None:
+    def __init__(self, deployment: Deployment, source: Source, progress: Progress,
+                 holders_stopped: bool) -> None:
         super().__init__(deployment, progress.run)
-        self._source, self._progress = source, progress
+        self._source, self._progress, self._holders_stopped = source, progress, holders_stopped
         self._stopped_at = 0.0
 
     def _enter(self, phase: str) -> None:
@@ -213,12 +216,12 @@ class Restore(Maintenance):
 
     # -- generating --------------------------------------------------------------------------------
 
-    def generate(self) -> None:
+    def generate(self, view: View | None) -> None:
         progress = self._progress
         self._check_image(range(self.pod_count),
                           ". Then delete the pods, and run the command again")
         if progress.phase == STOPPING:
-            progress.stage = self._choose_stage()
+            progress.stage = self._choose_stage(view)
             self._enter(GENERATING)
         stage = self.volumes[progress.stage]
         members = ",".join(f"{index + 1}={self._deployment.cell.address_of(index)}"
@@ -232,15 +235,38 @@ class Restore(Maintenance):
         self._enter(GENERATING)
         say(f"  the new cell is {progress.cell}")
 
-    def _choose_stage(self) -> int:
+    def _choose_stage(self, view: View | None) -> int:
         for volume in self.volumes:
             self.on(volume, "delete the drafts of abandoned restores", volume.remove_work)
         try:
+            found = self._read_volumes(view)
+            if not self._holders_stopped:
+                require_covered((holder for each in found.values() for holder in each.holders),
+                                self._progress.longest_ttl_s)
             return self._deployment.wait("the source to be checked",
-                                         lambda: self._source.choose_stage(self.volumes))
+                                         lambda: self._source.choose_stage(self.volumes, found))
         except Failure as failure:
             raise Failure(f"{str(failure).rstrip('.')}. The old cell's data is unchanged, and "
                           "`kubectl holdfast abort` goes back to it.") from None
+
+    def _read_volumes(self, view: View | None) -> dict[Volume, Contents]:
+        """If the cell had a leader, the other volumes could add only leases that have ended."""
+        found = {}
+        for volume in self.volumes:
+            if view and view.leader and view.leader.pod != volume.index:
+                continue
+            try:
+                contents = self.on(volume, "show its data", volume.contents)
+            except (Unusable, NoSpace) as error:
+                if isinstance(error, NoSpace) and self._source.needs_volumes:
+                    raise
+                say(f"  {volume.pod} is skipped, so its leases aren't checked: {error}")
+                continue
+            if contents and contents.slot:
+                found[volume] = contents
+            say(f"  {volume.pod} has "
+                + (f"slot {found[volume].slot}" if volume in found else "no data"))
+        return found
 
     def refuse_if_new_cell_has_run(self, *, asks_all: bool) -> None:
         """If a majority has run, placing the same files again would issue their tokens twice."""

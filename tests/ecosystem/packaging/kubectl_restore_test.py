@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import subprocess
 
 import yaml  # type: ignore[import]
 
@@ -43,7 +44,7 @@ def test_a_backup_replaces_its_file_only_when_intact_and_is_checked_before_a_res
     assert "not a backup" in operator.changes_nothing("backup statefulset.yaml", 1, "no\n")
 
     lease = json.loads(operator.lockctl("-o json acquire job --ttl 1h"))["lease"]
-    operator.refuses(RESTORE, f"lease {lease} holds a lock with a TTL of 3600s")
+    operator.refuses(RESTORE, f"the holder of lease {lease} ")
     operator.changes_nothing("restore cell.hf --longest-ttl 1h --dry-run")
     operator.lockctl(f"lease close {lease} --reason test")
     plan = operator.changes_nothing(RESTORE + " --dry-run")
@@ -313,3 +314,43 @@ def test_members_that_may_run_outside_the_pods_must_be_stopped_first(operator):
     operator.wait_until(lambda: not cluster.pods, "the pods stay")
     operator.plugin("recover --longest-ttl 1s --yes")
     check_restored(operator, "saved")
+
+
+def test_longest_ttl_must_cover_keys_and_lock_delays_with_and_without_a_leader(operator):
+    def open_lease(**options):
+        return json.loads(operator.cluster.spawn_in(0, [
+            "wget", "-qO-", "-Y", "off", "--header", "Content-Type: application/json",
+            "--post-data", json.dumps(options), "127.0.0.1:7420/v1/sessions"],
+            stdout=subprocess.PIPE).communicate()[0])
+
+    operator.deploy()
+    operator.plugin("backup cell.hf")
+    cluster = operator.cluster
+    idle, delayed = open_lease(ttlMs=7_200_000), open_lease(ttlMs=600_000, lockDelayMs=60_000)
+    operator.lockctl(f"key put leader a --lease {delayed['lease']}")
+    locked = json.loads(operator.lockctl("-o json acquire job --ttl 5m"))
+    operator.lockctl("key put stage latest")
+
+    def check_refusal(output):
+        assert "--longest-ttl 660s" in output.splitlines()[-1]
+        assert f"  lease {delayed['lease']} (" in output and f"  lease {locked['lease']} (" in output
+        assert f"lease {idle['lease']} (" not in output
+
+    check_refusal(operator.changes_nothing(RESTORE + " --yes", status=1))
+    operator.refuses("restore cell.hf --longest-ttl 10m", "a lock-delay of 60s")
+    for options in "--longest-ttl 11m", "--longest-ttl 1s --holders-stopped":
+        operator.changes_nothing(f"restore cell.hf {options} --dry-run")
+
+    operator.wait_until(lambda: operator.attempt_lockctl(2, "key", "get", "--stale", "stage")[0],
+                        "holdfast-2 lags")
+    operator.lose_volumes(0)
+    cluster.kill_machine(1)
+    (operator.volume(1) / "log.db").write_bytes(b"damaged" * 1000)
+    cluster.dead_machines.clear()
+    operator.wait_until(lambda: not cluster.is_ready(cluster.pods[2]), "holdfast-2 stays ready")
+    for command in RESTORE, "recover --longest-ttl 1s":
+        output = operator.plugin(command + " --yes", status=1)
+        check_refusal(output)
+        assert "holdfast-1 is skipped" in output and operator.progress()["phase"] == "stopping"
+    operator.plugin("recover --longest-ttl 1s --holders-stopped --yes")
+    check_restored(operator, "latest")
