@@ -9,7 +9,7 @@ from .deployment import Deployment
 BACKUP_IDENTITY = "backup"  # of backup-cronjob.yaml's certificate
 # As in docs/kubernetes.md.
 CREATE_SECRETS = """\
-( set -e; keys=~/holdfast-keys; ns={namespace}; mkdir -p -m 700 "$keys"
+( set -e; ns={namespace}; keys=~/holdfast-keys/{context}/$ns; mkdir -p -m 700 "$keys"
 secret() {{
   {kubectl} create secret generic $1 \\
     --from-file={{ca.crt="$keys"/ca.crt,tls.crt="$keys"/$2.crt,tls.key="$keys"/$2.key}} \\
@@ -27,8 +27,11 @@ def require_secret(deployment: Deployment, alternative: str = "") -> None:
     if kubectl.get("secret", TLS_SECRET):
         return
     say("These Bash commands create the certificates and their Secrets. They also create a CA, "
-        "unless ~/holdfast-keys has one. Keep its ca.key private.")
+        "unless their directory `keys` has one. Keep its ca.key private. For a cell that is "
+        "restored or moved from elsewhere, first copy the original ca.crt and ca.key there, or its "
+        "clients are locked out.")
     for line in CREATE_SECRETS.format(kubectl=shlex.join(["kubectl", *kubectl.options]),
+                                      context=shlex.quote(kubectl.context),
                                       namespace=shlex.quote(kubectl.namespace),
                                       backup=BACKUP_IDENTITY).splitlines():
         say(f"  {line}")

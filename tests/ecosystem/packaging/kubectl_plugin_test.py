@@ -43,13 +43,15 @@ def test_install_without_the_secret_prints_commands_that_create_it(operator):
     with operator.wrapped_kubectl('[[ $* != *apply* ]] || exec cat; echo "$@"; '
                                   'for word; do [[ $word != --from-file=* ]] || '
                                   'test -s "${word##*=}" || echo missing; done'):
-        runs = [run("bash", "-ec", f"PATH=~:$PATH\n{commands}\ncksum ~/holdfast-keys/ca.key",
-                    env=pages.environment(HOME=str(operator.home))) for _ in range(2)]
+        runs = [run("bash", "-ec", f"PATH=~:$PATH\n{each}\ncksum ~/holdfast-keys/trial/*/ca.key",
+                    env=pages.environment(HOME=str(operator.home)))
+                for each in (commands, commands, commands.replace("locks", "staging"))]
     assert runs[0].splitlines()[-1] == runs[1].splitlines()[-1] and "missing" not in runs[0]
+    assert len({line.split()[0] for line in runs[2].splitlines()[-2:] if "ca.key" in line}) == 2
     for secret in "holdfast-tls", "holdfast-backup-tls":
         assert f"--context trial --namespace locks create secret generic {secret} " in runs[0]
     shown = run(binary("bindings/cli/lockctl"), "cert", "show",
-                operator.home / "holdfast-keys/node-holdfast-0.holdfast.crt")
+                operator.home / "holdfast-keys/trial/locks/node-holdfast-0.holdfast.crt")
     assert all(name in shown for name in ("holdfast-4.holdfast.locks.svc", "holdfast-client.locks"))
 
 
