@@ -67,12 +67,8 @@ def check_image(deployment: Deployment, template: Container) -> None:
 
 
 def check_tls(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -> None:
-    """Restored nodes have data, so they would start without a TLS setting, as an open cell.
-
-    That is allowed only in place of an installed cell, which is open already.
-    """
-    is_installed = not is_new and deployment.cluster.ids() is not None
-    if stateful_set.container.lacks_tls_setting and not is_installed:
+    """Restored nodes have data, so they would start without a TLS setting, as an open cell."""
+    if stateful_set.container.lacks_tls_setting:
         raise Failure(f"the StatefulSet doesn't set {TLS}, so anyone who reaches the new cell "
                       "could read and change everything. Uncomment the `#tls` lines of "
                       f'{deployment.manifest.path}, or set only that variable, to "off". If the '

@@ -64,8 +64,8 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
     view = None
     if progress.phase == STOPPING:
         preflight.check_template(deployment, stateful_set, is_new)
-        preflight.check_tls(deployment, stateful_set, is_new)
         preflight.check_image(deployment, stateful_set.container)
+        preflight.check_tls(deployment, stateful_set, is_new)
         views = list(deployment.cell.views())
         # Pods that were copied from another namespace see the original cell's leader.
         view = next((view for view in views if view.leader and view.leader.pod is not None), None)
@@ -77,6 +77,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
         steps.notes += preflight.check_old_cell(deployment, progress, view, holders_stopped)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
+        preflight.check_tls(deployment, stateful_set, is_new)
         restore.refuse_if_new_cell_has_run(asks_all=False)
     steps.notes += source.notes({each.cell for each in views} - {""})
     steps.notes += deployment.notes_on_deleted_claims()

@@ -9,7 +9,7 @@ import subprocess
 import yaml  # type: ignore[import]
 
 from stand_in_cluster import Claim
-from stand_in_operator import MANIFEST, NEEDS, address_of, operator_fixture  # noqa: F401
+from stand_in_operator import MANIFEST, NEEDS, SHIPPED, address_of, operator_fixture  # noqa: F401
 
 pytestmark = NEEDS
 
@@ -72,6 +72,9 @@ def test_restore_survives_an_interruption_after_each_step_and_creates_one_cell(o
     secured = operator.manifest.read_text()
     operator.apply(MANIFEST)
     operator.refuses(RESTORE, "cell.hf has access rules")
+    operator.apply(SHIPPED)
+    for command in RESTORE, "recover --longest-ttl 1s":
+        operator.refuses(command, "Uncomment the `#tls` lines")
     operator.apply(secured)
     assert f"the backup is from cell {old_cell}" in operator.changes_nothing(RESTORE + " --dry-run")
 
@@ -80,6 +83,10 @@ def test_restore_survives_an_interruption_after_each_step_and_creates_one_cell(o
             cells.add(json.loads(result.read_text().splitlines()[0])["cell"])
         phase = operator.progress().get("phase")
         assert phase not in ("generating", "copying") or not operator.daemons()
+        if phase == "starting":
+            operator.apply(SHIPPED)
+            operator.refuses(RESTORE, "Uncomment the `#tls` lines")
+            operator.apply(secured)
         if phase == "generating":
             operator.refuses("update", "holdfast abort")
         if phase == "copying" and not tampered and list(operator.volume(0).glob("old.*")):

@@ -100,8 +100,10 @@ def test_restore_and_recover_refuse_the_old_image_before_they_stop_a_pod(operato
                         "holdfast-2 stays ready")
     operator.refuses("recover --longest-ttl 1s", OLD_IMAGE)
 
-    # A cell without a leader can't be updated, so the new image must be enough.
+    # A cell without a leader can't be updated, so applying the manifest must be enough.
     operator.apply(old_manifest.replace(OLD_IMAGE, OWN_IMAGE))
+    operator.refuses("recover --longest-ttl 1s", "HOLDFASTD_TLS")
+    operator.apply(MANIFEST)
     operator.plugin("recover --longest-ttl 1s --yes")
     assert operator.lockctl("key get stage") == "saved"
     operator.lockctl("run -n job -- true")
@@ -111,7 +113,7 @@ def test_an_old_image_that_no_pod_runs_yet_is_refused_too(operator, old_manifest
     operator.deploy()
     operator.plugin("backup cell.hf")
     cluster, pods = operator.cluster, operator.uids("pods")
-    operator.apply(old_manifest)
+    operator.apply(MANIFEST.replace(OWN_IMAGE, OLD_IMAGE))
     refusal = operator.plugin(RESTORE + " --yes", status=1).splitlines()[-1]
     assert OLD_IMAGE in refusal and "wasn't stopped" in refusal
     assert len(pods.items() & operator.uids("pods").items()) == 2
