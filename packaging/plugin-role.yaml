@@ -9,7 +9,10 @@ rules:
   - {apiGroups: [""], resources: [pods/exec], verbs: [get, create]}
   - {apiGroups: [""], resources: [pods/log], verbs: [get]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, create, patch, delete]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [holdfast-tls], verbs: [get]}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [holdfast-tls, holdfast-backup-tls]
+    verbs: [get]
   - {apiGroups: [apps], resources: [statefulsets/scale], verbs: [patch]}
   # The objects of statefulset.yaml.
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, create, patch]}

@@ -108,6 +108,11 @@ class Container:
         return bool(self._data_mount.keys() & {"subPath", "subPathExpr"})
 
 
+def mounts_tls_secret(pod_spec: Json) -> bool:
+    return any(each.get("secret", {}).get("secretName") == TLS_SECRET
+               for each in pod_spec.get("volumes") or [])
+
+
 @dataclass(frozen=True)
 class StatefulSet:
     replicas: int
@@ -121,9 +126,8 @@ class StatefulSet:
         spec = found["spec"]
         policy = spec.get("persistentVolumeClaimRetentionPolicy", {})
         pod = spec["template"]["spec"]
-        secrets = [each.get("secret", {}).get("secretName") for each in pod.get("volumes") or []]
         return StatefulSet(spec.get("replicas", 1), spec.get("serviceName", ""), Container.of(pod),
-                           policy.get("whenScaled") == "Delete", TLS_SECRET in secrets)
+                           policy.get("whenScaled") == "Delete", mounts_tls_secret(pod))
 
 
 @dataclass(frozen=True)
@@ -138,6 +142,7 @@ class Pod:
     exit_code: int | None  # set if the container has exited, and hasn't been restarted yet
     state: str  # as in `kubectl get pods`
     detail: str  # Kubernetes' explanation of the state
+    mounts_tls_secret: bool
 
     @staticmethod
     def of(found: Json) -> Pod:
@@ -159,7 +164,8 @@ class Pod:
             label = why.get("reason", "Pending")
         return Pod(metadata["name"], metadata["uid"], Container.of(spec), spec.get("nodeName", ""),
                    is_terminating, is_running, is_ready,
-                   None if is_running else exited.get("exitCode"), label, why.get("message", ""))
+                   None if is_running else exited.get("exitCode"), label, why.get("message", ""),
+                   mounts_tls_secret(spec))
 
 
 @dataclass(frozen=True)

@@ -1,5 +1,6 @@
 """The checks that keep a command from starting an open cell, or pods that can't run."""
 
+import contextlib
 import shlex
 
 from .cluster import NAME, TLS, TLS_SECRET, pod_name
@@ -7,6 +8,7 @@ from .console import Failure, say
 from .deployment import Deployment
 
 BACKUP_IDENTITY = "backup"  # of backup-cronjob.yaml's certificate
+BACKUP_SECRET = "holdfast-backup-tls"
 # As in docs/kubernetes.md.
 CREATE_SECRETS = """\
 ( set -e; ns={namespace}; keys=~/holdfast-keys/{context}/$ns; mkdir -p -m 700 "$keys"
@@ -37,6 +39,13 @@ def require_secret(deployment: Deployment, alternative: str = "") -> None:
         say(f"  {line}")
     raise Failure(f"the namespace {kubectl.namespace} has no Secret {TLS_SECRET}, so nothing was "
                   f"changed. Create it as shown above, and run the command again{alternative}")
+
+
+def has_backup_secret(deployment: Deployment) -> bool:
+    """False if the user may not read it."""
+    with contextlib.suppress(Failure):
+        return deployment.kubectl.get("secret", BACKUP_SECRET) is not None
+    return False
 
 
 def require_setting_for_empty_pod(deployment: Deployment, index: int) -> None:

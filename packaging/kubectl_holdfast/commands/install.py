@@ -5,7 +5,7 @@ from ..console import Failure
 from ..deployment import Deployment
 from ..journal import INSTALL
 from ..plan import Plan
-from ..tls import BACKUP_IDENTITY, require_secret
+from ..tls import BACKUP_IDENTITY, BACKUP_SECRET, has_backup_secret, require_secret
 from .status import NO_IDS_WARNING
 from .update import check_manifest
 
@@ -50,7 +50,7 @@ def plan_tls(deployment: Deployment, steps: Plan, wanted: StatefulSet) -> None:
     if container.variable(TLS) in ("off", "optional"):
         raise Failure(f"{manifest.path} sets {TLS} to `{container.tls}`, but access rules need "
                       "`required`. Set that, and uncomment any `#tls` lines. For a cell in which "
-                      f"{OPEN_CELL}, set `off` and pass --no-tls")
+                      f'{OPEN_CELL}, set it to "off", with the quotes, and pass --no-tls')
     if container.lacks_tls_setting:
         manifest.require_tls_lines()
         steps.add(f"uncomment the `#tls` lines of {manifest.path}", manifest.enable_tls)
@@ -64,6 +64,9 @@ def plan_plaintext(deployment: Deployment, steps: Plan, wanted: StatefulSet) -> 
         raise Failure(f"{manifest.path} may use TLS. Leave out --no-tls, or remove its TLS "
                       f'settings and Secret, and set {TLS} to "off"')
     steps.notes.append(f"without TLS, {OPEN_CELL}.")
+    if has_backup_secret(deployment):
+        steps.notes.append(f"WARNING: the Secret {BACKUP_SECRET} exists, so the backup CronJob "
+                           "would use TLS, and fail. Delete that Secret.")
     if wanted.container.lacks_tls_setting:
         manifest.require_tls_lines()
         steps.add(f'set {TLS} to "off" in {manifest.path}', manifest.disable_tls)

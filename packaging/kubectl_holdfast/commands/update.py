@@ -10,6 +10,7 @@ from ..console import Failure, say
 from ..deployment import REPEAT_ADVICE, Deployment
 from ..diagnosis import scale_up_advice
 from ..plan import Plan
+from ..tls import require_secret
 from .status import NO_IDS_WARNING
 
 SCRIPT = Path(__file__).resolve().parents[2] / "update-pods.sh"
@@ -74,6 +75,9 @@ def plan(deployment: Deployment) -> Plan:
                           "with its pod. Save a backup. Then delete that pod, and run `kubectl "
                           f"holdfast replace {pod_name(index)}`, for one such pod at a time")
     steps = Plan("The pods are updated.", notes=check_manifest(deployment))
+    if deployment.manifest.stateful_set().mounts_tls_secret and not all(
+            pod.mounts_tls_secret and pod.is_running for pod in deployment.cluster.pods().values()):
+        require_secret(deployment)
     if not deployment.cluster.ids_or_defaults().assigned:
         steps.notes.append(NO_IDS_WARNING)
     steps.add(f"apply {deployment.manifest.path}", deployment.manifest.apply)

@@ -57,7 +57,7 @@ def test_install_without_the_secret_prints_commands_that_create_it(operator):
 
 def test_only_no_tls_installs_an_open_cell(operator):
     operator.create_secret()
-    operator.refuses("install", "--no-tls")  # the manifest says `off`
+    operator.refuses("install", '"off", with the quotes, and pass --no-tls')
     operator.manifest.write_text(SECURED.replace("value: required", "value: optional"))
     operator.refuses("install", "need `required`")
     operator.manifest.write_text(SECURED)
@@ -68,7 +68,10 @@ def test_only_no_tls_installs_an_open_cell(operator):
 
     operator.cluster.secrets.clear()
     operator.manifest.write_text(SHIPPED)
-    assert "anyone who reaches" in operator.changes_nothing("install --no-tls --dry-run")
+    plan = operator.changes_nothing("install --no-tls --dry-run")
+    assert "anyone who reaches" in plan and "holdfast-backup-tls" not in plan
+    operator.cluster.secrets.add("holdfast-backup-tls")
+    assert "holdfast-backup-tls exists" in operator.changes_nothing("install --no-tls --dry-run")
     assert operator.interrupt_after_each_step("install --no-tls") >= 4
     assert operator.manifest.read_text() == MANIFEST
     assert operator.lockctl(f"--endpoints {address_of(1)} run job -- echo hi") == "hi"

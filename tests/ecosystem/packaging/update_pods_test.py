@@ -110,8 +110,10 @@ def test_update_refuses_other_replicas_or_ids_a_manifest_without_tls_and_a_delet
 
 def test_update_reaches_required_only_through_optional(operator):
     operator.deploy()
-    operator.create_secret()
     optional = SECURED.replace("value: required", "value: optional")
+    operator.manifest.write_text(optional)
+    operator.refuses("update", "no Secret holdfast-tls")
+    operator.create_secret()
     with operator.holder():
         operator.manifest.write_text(SECURED)
         operator.refuses("update", "`optional`")
