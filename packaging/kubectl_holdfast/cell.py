@@ -10,6 +10,7 @@ import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from subprocess import CompletedProcess
 
 from . import holders
 from .cluster import NAME, Cluster, pod_name
@@ -37,6 +38,10 @@ class Refused(Failure):
         self.error = error
 
 
+class WouldLockOut(Failure):
+    """Enabling the access rules would deny current or recent users."""
+
+
 def find_objects(output: bytes) -> list[Json]:
     """lockctl's results on stdout, or its notes and error on stderr, among kubectl's words."""
     found = []
@@ -49,6 +54,14 @@ def find_objects(output: bytes) -> list[Json]:
 
 def find_error(stderr: bytes) -> Json | None:
     return next((each["error"] for each in find_objects(stderr) if "error" in each), None)
+
+
+def failure_of(index: int, done: CompletedProcess[bytes]) -> Failure:
+    error = find_error(done.stderr)
+    if error is None:
+        return Unreachable(f"can't run lockctl in {pod_name(index)}: "
+                           + (one_line(done.stderr) or "it printed no result"))
+    return Refused(error) if done.returncode in PERMANENT_ERRORS else NotYet(error["message"])
 
 
 def say_notes(stderr: bytes) -> None:
@@ -137,24 +150,23 @@ class Cell:
     def address_of(self, index: int) -> str:
         return f"{pod_name(index)}.{NAME}.{self._kubectl.namespace}.svc:7420"
 
-    def _lockctl(self, index: int, timeout_s: int, *arguments: str) -> Json:
-        return self._lockctl_rows(index, timeout_s, *arguments)[0]
-
-    def _lockctl_rows(self, index: int, timeout_s: int, *arguments: str) -> list[Json]:
+    def _run(self, index: int, timeout_s: int, *arguments: str) -> CompletedProcess[bytes]:
         done = self._kubectl.exec(pod_name(index), *UNLESS_IDLE, "lockctl", "-o", "json",
                                   "--timeout", f"{timeout_s}s", *arguments,
                                   timeout_s=timeout_s + EXEC_ALLOWANCE_S)
         if done.returncode == EXIT_IDLE:
             raise NotYet(f"{pod_name(index)} is in maintenance")
+        return done
+
+    def _lockctl_rows(self, index: int, timeout_s: int, *arguments: str) -> list[Json]:
+        done = self._run(index, timeout_s, *arguments)
         # `members` prints its result even if it then fails because it has found two cells.
         if rows := find_objects(done.stdout):
             return rows
-        if done.returncode == 0:  # `acl` prints no result
-            return [{}]
-        error = find_error(done.stderr)
-        if error is None:
-            raise Unreachable(f"can't run lockctl in {pod_name(index)}: {one_line(done.stderr)}")
-        raise Refused(error) if done.returncode in PERMANENT_ERRORS else NotYet(error["message"])
+        raise failure_of(index, done)
+
+    def _lockctl(self, index: int, timeout_s: int, *arguments: str) -> Json:
+        return self._lockctl_rows(index, timeout_s, *arguments)[0]
 
     # -- queries -----------------------------------------------------------------------------------
 
@@ -217,12 +229,31 @@ class Cell:
         rows = self._lockctl_rows(leader, CHANGE_TIMEOUT_S, "sql", holders.QUERY)
         return int(rows[0]["leases"]), [Holder.of(row) for row in rows if row["lease"]]
 
-    def enable_rules(self, administrator: str) -> None:
-        """Safe to repeat."""
+    # -- access rules ------------------------------------------------------------------------------
+
+    def _access_of(self, index: int, who: str) -> Json:
+        return self._lockctl(index, STATUS_TIMEOUT_S, "acl", "test", who, "")
+
+    def enforces_rules(self, view: View) -> bool:
+        return bool(self._access_of(view.pod, "*")["enabled"])
+
+    def enable_rules(self, administrator: str, *, force: bool) -> None:
+        """Safe to repeat. `acl` prints no result, so the rules are read back."""
         pod = self.leaders_view().pod
-        for arguments in ("set", administrator, "", "admin"), ("enable",):
+        for arguments in ["set", administrator, "", "admin"], ["enable", *["--force"] * force]:
             self._kubectl.before_change()
-            self._lockctl(pod, CHANGE_TIMEOUT_S, "acl", *arguments)
+            done = self._run(pod, CHANGE_TIMEOUT_S, "acl", *arguments)
+            if done.returncode == 0:
+                continue
+            # A conflict for which lockctl doesn't offer the option is about the nodes, and passes.
+            error = find_error(done.stderr)
+            if error and error["code"] == "conflict" and "--force" in error["message"]:
+                say_notes(done.stderr)
+                raise WouldLockOut("the clients that are listed above would lose their locks")
+            raise failure_of(pod, done)
+        access = self._access_of(pod, administrator)
+        if not access["enabled"] or access["right"] != "admin":
+            raise NotYet("the change of the rules hasn't taken effect")
 
     # -- membership changes, each of which is safe to repeat ---------------------------------------
 

@@ -96,11 +96,11 @@ class Kubectl:
                     process.kill()
             errors.seek(0)
             stderr = errors.read()
-        if not transfer.is_complete:
+        if transfer.status is None:
             kind = Failure if b"(Forbidden)" in stderr else Unreachable
             raise kind(f"`kubectl exec {pod}` failed: "
                        + (one_line(stderr) if process.returncode else "its output is incomplete"))
-        return subprocess.CompletedProcess(words, process.returncode, output.getvalue(), stderr)
+        return subprocess.CompletedProcess(words, transfer.status, output.getvalue(), stderr)
 
     def may(self, right: str) -> bool:
         """`right` has the arguments of `kubectl auth can-i`."""

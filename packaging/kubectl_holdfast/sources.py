@@ -13,6 +13,7 @@ from .cluster import DATA_DIR, FIRST_PODS, Container
 from .console import Failure, NotYet, say
 from .deployment import Deployment
 from .preflight import require_tls_for_rules
+from .tls import notes_on_rules
 from .volume import Contents, Unusable, Volume, digest_of
 
 ELECTION_S = 3.0  # a cell that has only just lost its leader has another by then
@@ -27,7 +28,7 @@ class Source(Protocol):
     def check_before_stopping(self, template: Container, pod_count: int) -> None:
         """Raises Failure if the command would be a mistake, or couldn't finish."""
 
-    def notes(self, cells: set[str]) -> list[str]:
+    def notes(self, template: Container, cells: set[str]) -> list[str]:
         """Describes the source for the plan. The pods now belong to `cells`."""
 
     def choose_stage(self, volumes: list[Volume], found: dict[Volume, Contents]) -> int:
@@ -65,14 +66,15 @@ class BackupFile:
         self._summary = summarize(path)
         self._is_verified = False
 
-    def notes(self, cells: set[str]) -> list[str]:
+    def notes(self, template: Container, cells: set[str]) -> list[str]:
         summary = self._summary
         notes = [f"the backup is from cell {summary.cell or '(not recorded)'}, at revision "
                  f"{summary.revision}, and its age is {summary.age}, counted from its last change."]
         if summary.cell and cells and summary.cell not in cells:
             notes.append("WARNING: the backup is from another cell than the one that it replaces, "
                          f"{', '.join(sorted(cells))}.")
-        return notes
+        return notes + notes_on_rules(self._deployment, template, summary.enforces_rules,
+                                      self.description)
 
     def check_before_stopping(self, template: Container, pod_count: int) -> None:
         deployment = self._deployment
@@ -119,7 +121,7 @@ class Survivor:
     def __init__(self, deployment: Deployment) -> None:
         self._deployment = deployment
 
-    def notes(self, cells: set[str]) -> list[str]:
+    def notes(self, template: Container, cells: set[str]) -> list[str]:
         return []
 
     def check_before_stopping(self, template: Container, pod_count: int) -> None:
@@ -156,6 +158,11 @@ class Survivor:
         best = max(found, key=lambda volume: (found[volume].revision, found[volume].slot))
         require_space(volumes, best, best.space().databases + found[best].bytes, found[best].bytes)
         say(f"  the source is {best.pod}")
+        template = self._deployment.cluster.require_stateful_set().container
+        rules = found[best].enforces_rules, f"the data of {best.pod}"
+        require_tls_for_rules(template, *rules)
+        for note in notes_on_rules(self._deployment, template, *rules):
+            say(f"  {note}")
         return best.index
 
     def provide(self, stage: Volume) -> str:

@@ -3,7 +3,7 @@
 import contextlib
 import shlex
 
-from .cluster import NAME, TLS, TLS_SECRET, pod_name
+from .cluster import NAME, TLS, TLS_SECRET, Container, pod_name
 from .console import Failure, say
 from .deployment import Deployment
 
@@ -39,6 +39,22 @@ def require_secret(deployment: Deployment, alternative: str = "") -> None:
         say(f"  {line}")
     raise Failure(f"the namespace {kubectl.namespace} has no Secret {TLS_SECRET}, so nothing was "
                   f"changed. Create it as shown above, and run the command again{alternative}")
+
+
+def describe_rules_off(deployment: Deployment) -> str:
+    """Continues a sentence that says that the rules are off."""
+    lockctl = f"kubectl exec -n {deployment.kubectl.namespace} {pod_name(0)} -- lockctl"
+    return ("so every client with a certificate is an administrator. Give each client a rule with "
+            f"`acl set`, and then run `{lockctl} acl set {BACKUP_IDENTITY} '' admin` and "
+            f"`{lockctl} acl enable`")
+
+
+def notes_on_rules(deployment: Deployment, container: Container, enforces_rules: bool,
+                   source: str) -> list[str]:
+    if enforces_rules or container.is_plaintext:
+        return []
+    return [f"WARNING: access rules are off in {source}, and will be off in the new cell, "
+            f"{describe_rules_off(deployment)}."]
 
 
 def has_backup_secret(deployment: Deployment) -> bool:

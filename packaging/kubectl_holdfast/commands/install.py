@@ -1,11 +1,13 @@
 """`install`: bootstraps a cell in a namespace that has no trace of one."""
 
+from ..cell import WouldLockOut
 from ..cluster import IDS, NAME, TLS, StatefulSet, claim_name
 from ..console import Failure
 from ..deployment import Deployment
 from ..journal import INSTALL
 from ..plan import Plan
-from ..tls import BACKUP_IDENTITY, BACKUP_SECRET, has_backup_secret, require_secret
+from ..tls import (BACKUP_IDENTITY, BACKUP_SECRET, describe_rules_off, has_backup_secret,
+                   require_secret)
 from .status import NO_IDS_WARNING
 from .update import check_manifest
 
@@ -28,7 +30,8 @@ def plan(deployment: Deployment, no_tls: bool) -> Plan:
         raise Failure(f"{deployment.manifest.path} has {wanted.replicas} replicas, but its "
                       f"HOLDFASTD_CLUSTER bootstraps {founders} nodes. Set `replicas: {founders}`, "
                       "and use `kubectl holdfast scale` afterwards")
-    if exists and any(pod.is_ready for pod in cluster.pods().values()):
+    is_serving = exists and any(pod.is_ready for pod in cluster.pods().values())
+    if is_serving:
         check_manifest(deployment)
 
     steps = Plan("The cell is installed.", needs_confirmation=False)
@@ -41,7 +44,7 @@ def plan(deployment: Deployment, no_tls: bool) -> Plan:
     steps.add(f"apply {deployment.manifest.path}", apply, deployment)
     steps.add(f"wait until {founders} pods are ready", deployment.wait_until_ready, range(founders))
     steps.add(f"create the ConfigMap {IDS}, which disables bootstrap", cluster.change_ids, {})
-    plan_last_steps(deployment, steps, has_tls=not no_tls)
+    plan_last_steps(deployment, steps, has_tls=not no_tls, bootstraps=not is_serving)
     return steps
 
 
@@ -72,12 +75,22 @@ def plan_plaintext(deployment: Deployment, steps: Plan, wanted: StatefulSet) -> 
         steps.add(f'set {TLS} to "off" in {manifest.path}', manifest.disable_tls)
 
 
-def plan_last_steps(deployment: Deployment, steps: Plan, *, has_tls: bool) -> None:
+def plan_last_steps(deployment: Deployment, steps: Plan, *, has_tls: bool,
+                    bootstraps: bool) -> None:
     if has_tls:
         steps.add(f"enable access rules, with one that makes `{BACKUP_IDENTITY}` an administrator "
-                  "for the backup CronJob", deployment.wait, "the cell to enable the rules",
-                  lambda: deployment.cell.enable_rules(BACKUP_IDENTITY))
+                  "for the backup CronJob", enable_rules, deployment, bootstraps)
     steps.add("delete the progress record", deployment.journal.drop, INSTALL)
+
+
+def enable_rules(deployment: Deployment, bootstraps: bool) -> None:
+    """A client that was only faster than this run is locked out. One that came later isn't."""
+    try:
+        deployment.wait("the cell to enable the rules",
+                        lambda: deployment.cell.enable_rules(BACKUP_IDENTITY, force=bootstraps))
+    except WouldLockOut as error:
+        raise Failure(f"{error}. The access rules are still off, {describe_rules_off(deployment)}. "
+                      "To lock those clients out instead, add --force to the latter") from None
 
 
 def apply(deployment: Deployment) -> None:
@@ -111,5 +124,5 @@ def plan_for_existing_cell(deployment: Deployment, has_ids: bool) -> Plan:
         steps.notes.append(NO_IDS_WARNING)
     if deployment.journal.get(INSTALL):
         live = deployment.cluster.require_stateful_set().container
-        plan_last_steps(deployment, steps, has_tls=not live.is_plaintext)
+        plan_last_steps(deployment, steps, has_tls=not live.is_plaintext, bootstraps=False)
     return steps

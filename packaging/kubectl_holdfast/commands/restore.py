@@ -19,16 +19,11 @@ from __future__ import annotations
 
 import contextlib
 import secrets
-import shutil
-import tarfile
 import tempfile
 import time
 from collections.abc import Iterable
-from pathlib import Path
-from typing import IO
 
 from .. import preflight
-from ..backup_file import summarize
 from ..cell import View
 from ..cluster import (FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, claim_name,
                        pod_name)
@@ -79,7 +74,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
         steps.notes.append(f"resuming in the phase {progress.phase}.")
         preflight.check_tls(deployment, stateful_set, is_new)
         restore.refuse_if_new_cell_has_run(asks_all=False)
-    steps.notes += source.notes({each.cell for each in views} - {""})
+    steps.notes += source.notes(stateful_set.container, {each.cell for each in views} - {""})
     steps.notes += deployment.notes_on_deleted_claims()
     steps.notes += [f"the spare claim {claim_name(index)} needs a pod too, and is kept."
                     for index in deployment.cluster.claims()
@@ -303,26 +298,7 @@ class Restore(Maintenance):
                           "abort`, and then start over")
         with tempfile.TemporaryFile() as archive:
             stage.download(volume.index + 1, archive)
-            if volume.index == 0:
-                self._check_rules(archive)
             volume.receive(archive, files)
-
-    def _check_rules(self, archive: IO[bytes]) -> None:
-        """For `recover`, the rules are known only once the new cell exists."""
-        container = self._cluster.require_stateful_set().container
-        if container.may_use_tls:
-            return
-        archive.seek(0)
-        try:
-            with tarfile.open(fileobj=archive) as files, tempfile.NamedTemporaryFile() as copy:
-                for file in files:
-                    if Path(file.name).match("state*.db") and (content := files.extractfile(file)):
-                        shutil.copyfileobj(content, copy)
-                copy.flush()
-                enforces_rules = summarize(Path(copy.name)).enforces_rules
-        except tarfile.TarError as error:
-            raise NotYet(f"the new cell's files arrived corrupt: {error}") from None
-        preflight.require_tls_for_rules(container, enforces_rules, "the new cell")
 
     def wait_for_old_leases(self) -> None:
         say("  to go back to the old cell, press Ctrl-C, and run `kubectl holdfast abort`")

@@ -11,6 +11,7 @@ from ..console import Failure, print_table, say
 from ..deployment import Deployment
 from ..journal import INSTALL, RESTORE
 from ..lease import LEASE, holder_of
+from ..tls import describe_rules_off
 
 NO_IDS_WARNING = (
     f"the ConfigMap {IDS} assigns no ID, so pods that lose their volumes can bootstrap a second "
@@ -52,6 +53,8 @@ def show(deployment: Deployment) -> None:
     problems += exec_errors
     if best:
         problems += member_problems(best, replicas, ids)
+    if best and best.leader and best.pod in pods and not pods[best.pod].container.is_plaintext:
+        problems += rule_problems(deployment, best)
     problems += claim_problems(deployment, replicas, members)
     print_problems(problems)
     if exec_errors and not views:
@@ -121,6 +124,14 @@ def member_problems(view: View, replicas: int, ids: Ids) -> Iterator[str]:
     for index in range(replicas):
         if view.member_at(index) is None:
             yield f"{pod_name(index)} is not a member"
+
+
+def rule_problems(deployment: Deployment, view: View) -> Iterator[str]:
+    try:
+        if not deployment.cell.enforces_rules(view):
+            yield f"the cell has TLS, but its access rules are off, {describe_rules_off(deployment)}"
+    except Failure as failure:
+        yield f"can't tell whether access rules are on: {failure}"
 
 
 def claim_problems(deployment: Deployment, replicas: int, members: list[Node]) -> Iterator[str]:

@@ -126,6 +126,59 @@ def test_install_finishes_its_own_run_but_leaves_any_other_cell_alone(operator):
     operator.refuses("install", "holdfast-ids")
 
 
+def uses_a_lock_first(operator):
+    """Returns a hook that lets a client without a rule take a lock before `acl enable`."""
+    def before(call):
+        if "acl" in call.command and "set" in call.command:
+            tls = operator.cluster.directory / "tls"
+            operator.attempt_lockctl(
+                1, "--endpoints", address_of(0), "--cacert", tls / "ca.crt", "--cert",
+                tls / "report.crt", "--key", tls / "report.key", "acquire", "-n", "job")
+
+    operator.create_secret()
+    run(binary("bindings/cli/lockctl").resolve(), "cert", "client", "report",
+        cwd=operator.cluster.directory / "tls")
+    operator.manifest.write_text(SHIPPED)
+    return before
+
+
+def test_the_run_that_bootstraps_enables_the_rules_despite_an_early_client(operator):
+    operator.kubectl.before = uses_a_lock_first(operator)
+    # The first `acl enable --force` has no effect, and yet exits with 0.
+    with operator.wrapped_kubectl('if [[ $* == *"acl enable"* ]] && mkdir dropped 2>/dev/null; then '
+                                  'set -- "${@:1:$#-2}" disable; fi; exec plain "$@"'):
+        assert "hasn't taken effect" in operator.plugin("install")
+    assert "report" in operator.lockctl("history job")
+    assert reads_a_key(operator, "report") == 77
+    assert "warning" not in operator.changes_nothing("status")
+
+
+def test_a_later_run_locks_no_client_out_and_a_cell_without_rules_gets_warnings(operator):
+    operator.kubectl.before = uses_a_lock_first(operator)
+    assert operator.interrupt("install", is_call("acl", "set"))
+    operator.kubectl.before = lambda call: None
+    output = operator.plugin("install", status=1)
+    assert "rules are still off" in output and "report" in output and '{"' not in output
+    operator.plugin("backup cell.hf")
+    for words in "status", "restore cell.hf --longest-ttl 1m --dry-run":
+        (warning,) = (line for line in operator.changes_nothing(words).splitlines()
+                      if "rules are off" in line)
+        assert "acl set backup '' admin`" in warning and "acl enable`" in warning
+    operator.lockctl("acl set report job use")
+    operator.lockctl("acl enable")
+    operator.plugin("install")
+    assert "warning" not in operator.changes_nothing("status")
+
+
+def test_the_exit_status_of_kubectl_exec_is_not_taken_for_the_commands(operator):
+    operator.deploy()
+    operator.plugin("backup cell.hf")
+    with operator.wrapped_kubectl('[[ $* == *" exec "* ]] || exec plain "$@"; plain "$@"; exit 0'):
+        backup = operator.home / "cell.hf"
+        backup.write_bytes(backup.read_bytes()[:-4096])
+        operator.refuses("restore cell.hf --longest-ttl 1s", "can't be restored")
+
+
 def test_scale_survives_an_interruption_after_each_step(operator):
     operator.deploy()
     edited = "# replicas: 3\n" + MANIFEST.replace("replicas: 3", "replicas:  3  # \xe9")

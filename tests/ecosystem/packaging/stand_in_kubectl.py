@@ -93,7 +93,8 @@ class Call:
     def is_change(self):
         """Of the cell or its objects. The plugin's lease doesn't count."""
         if self.verb == "exec":
-            return "member" in self.command or "acl" in self.command or any(
+            changes_rules = "acl" in self.command and "test" not in self.command
+            return "member" in self.command or changes_rules or any(
                 word in " ".join(self.command)
                 for word in ("busybox mv", 'cat >"', "tar -x", "rm -rf rest", 'rm -rf "$work'))
         return (self.verb not in ("auth", "config", "get", "logs") and not self.options.dry_run
