@@ -13,12 +13,13 @@ from ..volume import Volume
 def plan(deployment: Deployment, path: Path) -> Plan:
     deployment.cluster.require_stateful_set()
     require_replaceable(path)
-    steps = Plan(f"Saved {path}. It contains the leases' secrets.", needs_confirmation=False)
-    if path.exists() and path.stat().st_size:
+    steps = Plan(f"Saved {path}. It contains the leases' secrets.",
+                 needs_confirmation=path.exists())
+    if steps.needs_confirmation:
         with path.open("rb") as file:
-            steps.needs_confirmation = file.read(len(SQLITE_HEADER)) != SQLITE_HEADER
-        kind = "not a backup" if steps.needs_confirmation else "an earlier backup"
-        steps.notes.append(f"{path} is {kind}, and will be overwritten.")
+            is_database = file.read(len(SQLITE_HEADER)) == SQLITE_HEADER
+        kind = "may be the only backup of its data" if is_database else "is not a backup"
+        steps.notes.append(f"{path} {kind}, and will be overwritten.")
     steps.add(f"save a backup in a pod, verify it, and copy it to {path}", save, deployment, path)
     return steps
 

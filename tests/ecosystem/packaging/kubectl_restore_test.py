@@ -35,9 +35,12 @@ def test_a_backup_replaces_its_file_only_when_intact_and_is_checked_before_a_res
     saved = backup.read_bytes()
     assert backup.stat().st_mode & 0o777 == 0o600
     operator.lockctl("key put stage later")
+    (operator.home / "empty.hf").touch()
+    for name in "cell.hf", "empty.hf":
+        assert "will be overwritten" in operator.changes_nothing(f"backup {name}", status=1)
     with operator.wrapped_kubectl('[[ $* == *save* ]] || exec plain "$@"\n'
                                   'plain "$@" | { head -c 100 >/dev/null; cat; }'):
-        assert "incomplete" in operator.plugin("backup cell.hf", status=1)
+        assert "incomplete" in operator.plugin("backup cell.hf --yes", status=1)
     assert backup.read_bytes() == saved and not list(operator.home.glob(".cell.hf*"))
     assert not any(list(operator.volume(pod).glob(".backup*")) for pod in range(3))
     operator.refuses("backup missing/cell.hf", "directory is missing")

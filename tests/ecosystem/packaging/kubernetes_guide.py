@@ -16,9 +16,10 @@ HOLDERS = 20
 
 
 def block(heading, index=0, page=ROOT / PAGE):
-    """A code block, counted from that heading."""
+    """A code block, counted from that heading. Its dated backup is renamed to cell.hf."""
     _, rest = page.read_text(encoding="utf-8").split(f"# {heading}\n")
-    return re.findall(r"^```\w+\n(.*?)^```$", rest, re.MULTILINE | re.DOTALL)[index]
+    code = re.findall(r"^```\w+\n(.*?)^```$", rest, re.MULTILINE | re.DOTALL)[index]
+    return re.sub(r"\b(cell|fetched)-(\$\(date [^)]*\)|[\d-]+)\.hf", "cell.hf", code)
 
 
 def address_of(pod, namespace="locks"):
