@@ -16,6 +16,7 @@ from .preflight import require_tls_for_rules
 from .tls import notes_on_rules
 from .volume import Contents, Unusable, Volume, digest_of
 
+ORIGIN_DIGITS = 8  # of a cell's ID, which a restore keeps
 ELECTION_S = 3.0  # a cell that has only just lost its leader has another by then
 
 
@@ -70,7 +71,8 @@ class BackupFile:
         summary = self._summary
         notes = [f"the backup is from cell {summary.cell or '(not recorded)'}, at revision "
                  f"{summary.revision}, and its age is {summary.age}, counted from its last change."]
-        if summary.cell and cells and summary.cell not in cells:
+        origins = {cell[:ORIGIN_DIGITS] for cell in cells}
+        if summary.cell and cells and summary.cell[:ORIGIN_DIGITS] not in origins:
             notes.append("WARNING: the backup is from another cell than the one that it replaces, "
                          f"{', '.join(sorted(cells))}.")
         return notes + notes_on_rules(self._deployment, template, summary.enforces_rules,

@@ -134,6 +134,13 @@ def test_a_restore_into_an_empty_namespace_bootstraps_no_cell(operator):
     assert not any(list(claim.path.iterdir()) for claim in cluster.claims.values())
     operator.plugin(RESTORE + " --yes")
     check_restored(operator, "saved")
+    assert "another cell" not in operator.changes_nothing(RESTORE + " --dry-run")
+
+    cluster.stateful_set = None
+    operator.wait_until(lambda: not cluster.pods, "the pods stay")
+    cluster.claims.clear()
+    cluster.config_maps.clear()
+    operator.deploy()
     assert "WARNING: the backup is from another cell" in operator.changes_nothing(
         RESTORE + " --dry-run")
 
