@@ -64,7 +64,6 @@ TESTS = {
     "packaging/portable/": "ecosystem/packaging/portable*",
     "packaging/prometheus/": "ecosystem/prometheus",
     "packaging/site/": "ecosystem/browser/site_test.py",
-    "packaging/update-pods.sh": "ecosystem/packaging/update_pods_test.py",
     "rpc/": "unit/rpc",
     "rpc/json/": "system/lockctl/json_test.py",
     "rpc/results/": "unit/bindings",

@@ -24,6 +24,7 @@ Each module imports only those above it:
     diagnosis     evidence that a volume is lost, and advice for a cell without a leader
     deployment    all of the above for one cell, as the commands receive it
     tls           the checks of the TLS setting and of its Secret
+    rollout       replaces the pods for `update`
     membership    the steps that `scale` and `replace` share
     maintenance   the steps that `restore` and `abort` share
     preflight     the checks before a cell is stopped

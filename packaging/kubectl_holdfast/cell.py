@@ -24,6 +24,7 @@ EXEC_ALLOWANCE_S = 15  # for kubectl to reach the container
 PERMANENT_ERRORS = (2, 73, 77, 78)
 IDLE_CONDITION = '[ -n "$MAINTENANCE" ] && ! busybox pidof holdfastd >/dev/null'
 EXIT_IDLE = 99
+METRICS_URL = "127.0.0.1:7430/metrics"
 # In a container without a daemon, lockctl would wait for its whole timeout.
 UNLESS_IDLE = ("sh", "-c", f'if {IDLE_CONDITION}; then exit {EXIT_IDLE}; fi; exec "$@"', "sh")
 # A cell's stored configuration may have addresses without a namespace.
@@ -223,6 +224,23 @@ class Cell:
         own = self.view_from(member.pod)
         return bool(own and own.leader and own.cell == view.cell and own.own
                     and own.own.id == member.id and not own.own.is_empty)
+
+    def check_spare_voter(self, index: int) -> None:
+        try:
+            status = self._lockctl(index, STATUS_TIMEOUT_S, "status")
+        except Refused as refusal:
+            raise NotYet(f"can't get the cell's status from {pod_name(index)}: {refusal}") from None
+        if status["mayFail"] < 1:
+            raise NotYet(f"the cell can't spare a voter: see `lockctl status` in {pod_name(index)}")
+
+    def reports_no_leader(self, index: int) -> bool:
+        """The daemon's own opinion. lockctl would also ask the other nodes."""
+        with contextlib.suppress(Unreachable):
+            done = self._kubectl.exec(
+                pod_name(index), "busybox", "timeout", str(STATUS_TIMEOUT_S), "wget", "-q", "-Y",
+                "off", "-O", "-", METRICS_URL, timeout_s=STATUS_TIMEOUT_S + EXEC_ALLOWANCE_S)
+            return b"holdfast_has_leader 0" in done.stdout.splitlines()
+        return False
 
     def leases(self, leader: int) -> tuple[int, list[Holder]]:
         """The number of leases, and the holders with the longest TTL plus lock-delay."""

@@ -22,7 +22,7 @@ TEMPLATES = {"README.md.in": "README.md", "holdfast.pc.in": "lib/pkgconfig/holdf
 # In `packaging` -> in this directory of the archive. The plugin finds the others beside itself.
 KUBERNETES_DIR = "share/holdfast/kubernetes"
 KUBERNETES_FILES = ("backup-cronjob.yaml", "example-cronjob.yaml", "kubectl-holdfast",
-                    "plugin-role.yaml", "statefulset.yaml", "update-pods.sh")
+                    "plugin-role.yaml", "statefulset.yaml")
 
 
 def copy_kubernetes_files(folder: Path) -> None:

@@ -5,7 +5,6 @@ import signal
 import threading
 import time
 
-from cell import ROOT
 from stand_in_kubectl import LEASE
 from stand_in_operator import NEEDS, operator_fixture  # noqa: F401
 
@@ -30,7 +29,7 @@ def start_and_pause(operator, words, is_paused, **variables):
 
 
 def is_before_a_deletion(call):
-    return call.options.o == "jsonpath={.metadata.uid}"
+    return "status" in call.command
 
 
 def test_a_second_command_refuses_and_names_the_first_whose_lease_ctrl_c_removes(operator):
@@ -45,8 +44,6 @@ def test_a_second_command_refuses_and_names_the_first_whose_lease_ctrl_c_removes
     assert name in operator.changes_nothing("status")
     operator.changes_nothing("scale 5 --dry-run")
     operator.plugin("backup cell.hf")
-    script = operator.start("bash", ROOT / "packaging/update-pods.sh", "--namespace", "locks")
-    assert name in operator.finish(script) and script.returncode == 1
 
     os.killpg(first.pid, signal.SIGINT)
     operator.wait_until(lambda: first.poll() is not None, "it doesn't exit")
@@ -59,7 +56,6 @@ def test_a_command_that_was_killed_or_has_slept_changes_nothing_after_its_lease(
     operator.deploy()
     pods = operator.uids("pods")
 
-    # Only the plugin is killed, and update-pods.sh lives on.
     killed, resume = start_and_pause(operator, "update", is_before_a_deletion, **SHORT_LEASE)
     killed.kill()
     resume()

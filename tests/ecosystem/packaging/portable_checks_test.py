@@ -130,7 +130,6 @@ def test_the_archives_kubectl_plugin_runs_through_a_link_beside_its_manifests(lo
     shipped = tmp_path / "share/holdfast/kubernetes"
     (tmp_path / "kubectl-holdfast").symlink_to(shipped / "kubectl-holdfast")
     assert "recover" in run(tmp_path / "kubectl-holdfast", "--help")
-    assert "Usage" in run(shipped / "update-pods.sh", "--help")
     manifests = {path.name for path in (ROOT / "packaging").glob("*.yaml")} - {"compose.yaml"}
     assert {path.name for path in shipped.glob("*.yaml")} == manifests
 

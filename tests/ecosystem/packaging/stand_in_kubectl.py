@@ -37,26 +37,6 @@ server.sendmsg(["\\0".join([os.getcwd(), *sys.argv[1:]]).encode()],
                [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, descriptors)])
 os._exit((server.recv(1) or [1])[0])
 """
-# The templates of update-pods.sh.
-READY = '{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp}'
-JSONPATHS = {
-    "jsonpath={.data.holder}": lambda found: found["data"]["holder"],
-    "jsonpath={.data.seconds}": lambda found: found["data"]["seconds"],
-    "jsonpath={.data.token}{.data.renewals}":
-        lambda found: found["data"]["token"] + found["data"]["renewals"],
-    "jsonpath={.metadata.uid}": lambda found: found["metadata"]["uid"],
-    "jsonpath={.metadata.uid}{.metadata.deletionTimestamp}":
-        lambda found: found["metadata"]["uid"] + found["metadata"].get("deletionTimestamp", ""),
-    "jsonpath={.spec.replicas}": lambda found: str(found["spec"]["replicas"]),
-    'jsonpath={.status.containerStatuses[?(@.name=="holdfastd")].state.running}':
-        lambda pod: "".join(json.dumps(each["state"]["running"])
-                            for each in pod["status"]["containerStatuses"]
-                            if "running" in each["state"]),
-    "jsonpath={range .items[*]} {.metadata.name}=" + READY + " {end}":
-        lambda pods: "".join(
-            f" {pod['metadata']['name']}={pod['status']['conditions'][0]['status']}"
-            f"{pod['metadata'].get('deletionTimestamp', '')} " for pod in pods["items"]),
-}
 
 PARSER = argparse.ArgumentParser(allow_abbrev=False, add_help=False)
 for option in "--context", "--namespace", "--replicas", "--tail", "--type", "-c", "-f", "-l", "-o":
@@ -169,8 +149,7 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
                     status, result = 0, getattr(self, "_" + call.verb)(call, *call.targets)
                     self.cluster.reconcile()
                 if result is not None:
-                    call.print(JSONPATHS.get(call.options.o, json.dumps)(result)
-                               if call.options.o else result)
+                    call.print(json.dumps(result) if call.options.o else result)
         except Rejected as rejection:
             call.print(f"{rejection}\n", call.stderr)
             return 1

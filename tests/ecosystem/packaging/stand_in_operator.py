@@ -40,7 +40,6 @@ def installed_plugin(directory):
     """A compiled copy. The plugin writes no bytecode, and the tests start it often."""
     compileall.compile_dir(shutil.copytree(PLUGIN.with_name("kubectl_holdfast"),
                                            directory / "kubectl_holdfast"), quiet=1)
-    shutil.copy(PLUGIN.with_name("update-pods.sh"), directory)
     return shutil.copy(PLUGIN, directory)
 
 

@@ -1,8 +1,8 @@
-"""update-pods.sh and `kubectl holdfast update`, with a stand-in kubectl and real daemons."""
+"""`kubectl holdfast update`, with a stand-in kubectl and real daemons."""
 
 import json
 
-from cell import ROOT, wait_for
+from cell import wait_for
 from stand_in_operator import (MANIFEST, NEEDS, PATIENCE_S, SECURED, SHIPPED,  # noqa: F401
                                operator_fixture)
 
@@ -17,14 +17,13 @@ def with_setting(name, value):
                             + BEFORE_PORTS)
 
 
-def update_pods(operator, attempts):
-    """Returns its exit status, its last line, and the pods that it has replaced."""
+def update_pods(operator, timeout_s):
+    """Returns the exit status, the last line, and the pods that were replaced."""
     before = operator.uids("pods")
-    script = operator.start("bash", ROOT / "packaging/update-pods.sh", "--namespace", "locks",
-                            ATTEMPTS=str(attempts))
-    last_line = operator.finish(script).splitlines()[-1]
-    return script.returncode, last_line, {pod for pod, uid in before.items()
-                                          if operator.uids("pods").get(pod) != uid}
+    process = operator.start_plugin(f"update --yes --timeout {timeout_s}s")
+    last_line = operator.finish(process).splitlines()[-1]
+    return process.returncode, last_line, {pod for pod, uid in before.items()
+                                           if operator.uids("pods").get(pod) != uid}
 
 
 def test_each_pod_is_deleted_only_while_the_others_are_ready(operator):
@@ -48,7 +47,7 @@ def test_each_pod_is_deleted_only_while_the_others_are_ready(operator):
 def test_a_deletion_without_an_effect_fails_the_command(operator):
     operator.deploy()
     with operator.wrapped_kubectl('[[ $* == *" delete pod "* ]] || exec plain "$@"'):
-        assert "didn't delete holdfast-2" in operator.plugin("update --yes", status=1)
+        assert "pod holdfast-2` succeeded, but" in operator.plugin("update --yes", status=1)
         operator.lose_volumes(1)
         assert "didn't delete it" in operator.plugin("replace holdfast-1 --yes", status=1)
 
@@ -60,25 +59,25 @@ def test_no_pod_is_deleted_while_the_cell_cannot_spare_one(operator):
     operator.cluster.network.isolate(one, other)
     wait_for(lambda: json.loads(operator.lockctl("-o json status"))["mayFail"] == 0,
              "the cell doesn't notice the broken link", PATIENCE_S, 0.5)
-    status, last_line, replaced = update_pods(operator, attempts=2)
+    status, last_line, replaced = update_pods(operator, timeout_s=2)
     assert (status, replaced) == (1, set()) and "can't spare a voter" in last_line
 
 
 def test_a_bad_setting_breaks_one_pod_which_the_next_update_replaces_first(operator):
     operator.deploy()
-    operator.apply(with_setting("HOLDFASTD_HEARTBEAT", "soon"))
-    status, last_line, replaced = update_pods(operator, attempts=5)
-    assert (status, replaced) == (1, {2}) and "holdfast-2 is not ready" in last_line
+    operator.manifest.write_text(with_setting("HOLDFASTD_HEARTBEAT", "soon"))
+    status, last_line, replaced = update_pods(operator, timeout_s=5)
+    assert (status, replaced) == (1, {2}) and "spare holdfast-1: holdfast-2 is" in last_line
 
     # With the usual order, holdfast-2 would come first anyway.
     operator.apply(MANIFEST)
     operator.restart(2)
     operator.apply(with_setting("HOLDFASTD_HEARTBEAT", "soon"))
     operator.restart(0)
-    operator.apply(MANIFEST)
+    operator.manifest.write_text(MANIFEST)
     operator.wait_until(lambda: operator.cluster.is_ready(operator.cluster.pods[2]), "no leader")
     first = len(operator.kubectl.calls)
-    assert update_pods(operator, attempts=PATIENCE_S) == (0, "replaced all 3 pods", {0, 1, 2})
+    assert update_pods(operator, PATIENCE_S) == (0, "The pods are updated.", {0, 1, 2})
     deleted = [call.targets[1] for call in operator.kubectl.calls[first:] if call.verb == "delete"]
     assert deleted[0] == "holdfast-0"
 
@@ -126,15 +125,3 @@ def test_update_reaches_required_only_through_optional(operator):
             operator.manifest.write_text(manifest)
             operator.plugin("update --yes")
     assert [pod.env["HOLDFASTD_TLS"] for pod in operator.cluster.pods.values()] == ["required"] * 3
-
-
-def test_the_script_waits_out_a_killed_commands_lease_but_stops_for_a_renewed_one(operator):
-    operator.deploy()
-    lease = {"holder": "a command", "token": "t", "seconds": "1", "renewals": "1"}
-    with operator.cluster.lock:
-        operator.cluster.config_maps["holdfast-lease"] = {"metadata": {"name": "holdfast-lease"},
-                                                          "data": lease}
-    operator.kubectl.before = lambda call: lease.update(renewals=str(int(lease["renewals"]) + 1))
-    assert update_pods(operator, 60) == (1, "the update stopped: a command is running", set())
-    operator.kubectl.before = lambda call: None
-    assert update_pods(operator, 60) == (0, "replaced all 3 pods", {0, 1, 2})
