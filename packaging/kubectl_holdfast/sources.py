@@ -91,22 +91,38 @@ class BackupFile:
                     if pod.is_ready or (pod.is_running and volume.space()):
                         volumes.append(volume)
             if volumes:
-                self.choose_stage(volumes, {})
+                self._verify_stream(self._find_stage(volumes))
 
         # Pods in maintenance have nothing to stop, and are checked in the next step.
         is_serving = any(pod.is_ready for pod in deployment.cluster.pods().values())
         if is_serving or not deployment.cluster.ids_or_defaults().in_maintenance:
             deployment.wait("a pod to check the backup", check, "Nothing was changed.")
 
-    def choose_stage(self, volumes: list[Volume], found: dict[Volume, Contents]) -> int:
+    def _find_stage(self, volumes: list[Volume]) -> Volume:
         stage = max(volumes, key=lambda volume: volume.space().free)
+        require_space(volumes, stage, self._size, self._size)
+        return stage
+
+    def _reject(self, error: Unusable) -> Failure:
+        return Failure(f"{self.description} can't be restored: {error}")
+
+    def _verify_stream(self, volume: Volume) -> None:
+        """Leaves nothing on the volume, because the plan hasn't been confirmed yet."""
         try:
             if not self._is_verified:
-                stage.inspect("-", self._size, stdin=self._file)
+                volume.inspect("-", self._size, stdin=self._file)
                 self._is_verified = True
         except Unusable as error:
-            raise Failure(f"{self.description} can't be restored: {error}") from None
-        require_space(volumes, stage, self._size, self._size)
+            raise self._reject(error) from None
+
+    def choose_stage(self, volumes: list[Volume], found: dict[Volume, Contents]) -> int:
+        stage = self._find_stage(volumes)
+        try:
+            if not self._is_verified:
+                stage.inspect(self.provide(stage), 0)
+        except Unusable as error:
+            stage.remove_work()
+            raise self._reject(error) from None
         return stage.index
 
     def provide(self, stage: Volume) -> str:

@@ -296,6 +296,8 @@ class Restore(Maintenance):
         if not stage.has_generated():
             raise Failure(f"the new cell's files are gone from {stage.pod}. Run `kubectl holdfast "
                           "abort`, and then start over")
+        if volume is stage:
+            return volume.copy_own(files)
         with tempfile.TemporaryFile() as archive:
             stage.download(volume.index + 1, archive)
             volume.receive(archive, files)

@@ -16,6 +16,12 @@ pytestmark = NEEDS
 RESTORE = "restore cell.hf --longest-ttl 1s"
 
 
+def count_trips(calls):
+    """How often the cell's data has passed through the operator's machine, in either direction."""
+    return sum(any(word in " ".join(call.command) for word in ("head -c", "tar -c"))
+               for call in calls)
+
+
 def check_restored(operator, stage):
     assert operator.voters() == [1, 2, 3]
     assert operator.lockctl("key get stage") == stage
@@ -132,7 +138,9 @@ def test_a_restore_into_an_empty_namespace_bootstraps_no_cell(operator):
     assert "can't be restored" in operator.plugin("restore cut.hf --longest-ttl 1s -y", status=1)
     assert not cluster.daemon_events
     assert not any(list(claim.path.iterdir()) for claim in cluster.claims.values())
+    first = len(operator.kubectl.calls)
     operator.plugin(RESTORE + " --yes")
+    assert count_trips(operator.kubectl.calls[first:]) == 5
     check_restored(operator, "saved")
     assert "another cell" not in operator.changes_nothing(RESTORE + " --dry-run")
 
@@ -158,6 +166,7 @@ def test_transfers_are_complete_over_a_link_that_drops_the_end_of_the_output(ope
     revision = json.loads(operator.lockctl("-o json snapshot save /dev/shm/same"))["revision"]
     output = operator.plugin("restore cell.hf --longest-ttl 2s --yes")
     check_restored(operator, "saved")
+    assert count_trips(operator.kubectl.calls) == 6
     assert "Make sure" not in output and "WARNING" not in output
     assert 0 < int(re.search(r"at revision (\d+), and its age is 0h", output)[1]) <= int(revision)
 
