@@ -120,14 +120,18 @@ class StatefulSet:
     container: Container
     deletes_claims: bool  # when it is scaled down
     mounts_tls_secret: bool
+    revision: str | None  # of the template; None until the controller has seen the last change
 
     @staticmethod
     def of(found: Json) -> StatefulSet:
         spec = found["spec"]
         policy = spec.get("persistentVolumeClaimRetentionPolicy", {})
         pod = spec["template"]["spec"]
+        status = found.get("status") or {}
+        is_seen = status.get("observedGeneration", 0) >= found["metadata"].get("generation", 0)
         return StatefulSet(spec.get("replicas", 1), spec.get("serviceName", ""), Container.of(pod),
-                           policy.get("whenScaled") == "Delete", mounts_tls_secret(pod))
+                           policy.get("whenScaled") == "Delete", mounts_tls_secret(pod),
+                           status.get("updateRevision", "") if is_seen else None)
 
 
 @dataclass(frozen=True)
@@ -143,6 +147,7 @@ class Pod:
     state: str  # as in `kubectl get pods`
     detail: str  # Kubernetes' explanation of the state
     mounts_tls_secret: bool
+    revision: str  # of the template that it was created from
 
     @staticmethod
     def of(found: Json) -> Pod:
@@ -165,7 +170,8 @@ class Pod:
         return Pod(metadata["name"], metadata["uid"], Container.of(spec), spec.get("nodeName", ""),
                    is_terminating, is_running, is_ready,
                    None if is_running else exited.get("exitCode"), label, why.get("message", ""),
-                   mounts_tls_secret(spec))
+                   mounts_tls_secret(spec),
+                   metadata.get("labels", {}).get("controller-revision-hash", ""))
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from .cell import Cell, View
 from .cluster import IDS, MAINTENANCE, Cluster, pod_name
 from .console import Failure
 from .diagnosis import advice_without_leader
-from .journal import ABORTED, ABORTING, STARTING, Journal, Progress
+from .journal import ABORTED, ABORTING, STARTING, STOPPING, Journal, Progress
 from .kubectl import Kubectl
 from .manifest import Manifest
 from .waiting import GaveUp, T
@@ -54,6 +54,16 @@ class Deployment:
         if self.journal.progress() or self.cluster.ids_or_defaults().in_maintenance:
             return "The pods are in maintenance."
         return advice_without_leader(self.cluster, self.cell)
+
+    def advice_on_applying(self) -> str:
+        """How a corrected manifest takes effect, such that `restore` then accepts the cell."""
+        if self.cluster.stateful_set() is None:
+            return "run the command again"
+        progress = self.journal.progress()
+        is_serving = any(pod.is_ready for pod in self.cluster.pods().values())
+        if not is_serving or (progress and progress.phase != STOPPING):
+            return "apply it with `kubectl apply`"
+        return f"run {'`kubectl holdfast abort` and ' if progress else ''}`kubectl holdfast update`"
 
     def notes_on_deleted_claims(self) -> list[str]:
         return [f"the claim of {pod_name(index)} is being deleted, so its data will be lost."

@@ -14,6 +14,7 @@ from .journal import JOURNAL, Progress
 from .lease import LEASE
 from .tls import require_secret
 from .volume import Volume
+from .waiting import GaveUp
 
 
 def require_rights(deployment: Deployment, *, scales: bool, applies_manifest: bool) -> None:
@@ -33,7 +34,8 @@ def require_rights(deployment: Deployment, *, scales: bool, applies_manifest: bo
 def check_template(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -> None:
     if MAINTENANCE not in stateful_set.container.script or not stateful_set.container.uses_volume:
         raise Failure(f"the StatefulSet's pods ignore {MAINTENANCE}, or keep their data outside "
-                      "their volumes. First apply the current manifest with `kubectl apply`")
+                      "their volumes. Take the current manifest, and "
+                      + deployment.advice_on_applying())
     advice = "Restore a cell with other names by hand: see Restoring in backup.md"
     if stateful_set.service != NAME:
         raise Failure(f"the StatefulSet's Service is {stateful_set.service}, but the new nodes "
@@ -49,10 +51,10 @@ def check_template(deployment: Deployment, stateful_set: StatefulSet, is_new: bo
                               "persistentVolumeClaimRetentionPolicy.whenScaled to Retain")
 
 
-def describe_old_image(container: Container) -> str:
+def describe_old_image(container: Container, advice: str) -> str:
     return (f"the image {container.image} is too old for this plugin, because its `lockctl "
             "snapshot restore` lacks --longest-ttl. Set the current image in the manifest, and "
-            "apply it with `kubectl apply`")
+            f"{advice}")
 
 
 def check_image(deployment: Deployment, template: Container) -> None:
@@ -63,7 +65,7 @@ def check_image(deployment: Deployment, template: Container) -> None:
             with contextlib.suppress(NotYet):
                 if Volume(deployment.kubectl, index, deployment.timeout_s).can_restore():
                     return
-                raise Failure(f"nothing was changed: {describe_old_image(template)}")
+                raise Failure(describe_old_image(template, deployment.advice_on_applying()))
 
 
 def check_tls(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -> None:
@@ -71,18 +73,19 @@ def check_tls(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -
     if stateful_set.container.lacks_tls_setting:
         raise Failure(f"the StatefulSet doesn't set {TLS}, so anyone who reaches the new cell "
                       "could read and change everything. Uncomment the `#tls` lines of "
-                      f'{deployment.manifest.path}, or set only that variable, to "off". If the '
-                      "StatefulSet exists, apply the manifest")
+                      f'{deployment.manifest.path}, or set only that variable, to "off". Then '
+                      + deployment.advice_on_applying())
     if is_new and stateful_set.mounts_tls_secret:
         require_secret(deployment)
 
 
-def require_tls_for_rules(container: Container, enforces_rules: bool, source: str) -> None:
+def require_tls_for_rules(deployment: Deployment, container: Container, enforces_rules: bool,
+                          source: str) -> None:
     if enforces_rules and not container.may_use_tls:
         raise Failure(f"{source} has access rules, under which nodes refuse each other without "
                       "TLS, but the StatefulSet doesn't use TLS. Create the certificates as in "
                       f"kubernetes.md, uncomment the manifest's `#tls` lines, set {TLS} to "
-                      "`required`, and if the StatefulSet exists, apply the manifest")
+                      f"`required`, and {deployment.advice_on_applying()}")
 
 
 def refuse_external_members(views: list[View]) -> None:
@@ -131,6 +134,24 @@ def require_restartable_pods(deployment: Deployment, replicas: int, has_leader: 
     deployment.settle("every pod to be able to restart", check,
                       "The cell is working, and couldn't be started again, so it wasn't stopped. "
                       "Repair or replace that pod first.")
+
+
+def require_proven_template(deployment: Deployment, has_leader: bool) -> None:
+    """A working cell is stopped only if a daemon runs with the template that its pods will get."""
+    def check() -> None:
+        ready = [pod for pod in deployment.cluster.pods().values() if pod.is_ready]
+        stateful_set = deployment.cluster.stateful_set()
+        if stateful_set and (has_leader or ready) and all(pod.revision != stateful_set.revision
+                                                          for pod in ready):
+            raise NotYet("no ready pod has the StatefulSet's current template, with the image "
+                         f"{stateful_set.container.image}, as after a failed or skipped update")
+
+    try:
+        deployment.settle("a daemon to run with the template", check)
+    except GaveUp as error:
+        raise Failure(f"{error} The cell is working, and might not start again, so it wasn't "
+                      f"stopped. Check the manifest, and {deployment.advice_on_applying()}"
+                      ) from None
 
 
 def check_restartable(deployment: Deployment, index: int, pod: Pod | None,

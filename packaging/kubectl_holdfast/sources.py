@@ -80,7 +80,7 @@ class BackupFile:
 
     def check_before_stopping(self, template: Container, pod_count: int) -> None:
         deployment = self._deployment
-        require_tls_for_rules(template, self._summary.enforces_rules, self.description)
+        require_tls_for_rules(deployment, template, self._summary.enforces_rules, self.description)
 
         def check() -> None:
             volumes = []
@@ -178,7 +178,7 @@ class Survivor:
         say(f"  the source is {best.pod}")
         template = self._deployment.cluster.require_stateful_set().container
         rules = found[best].enforces_rules, f"the data of {best.pod}"
-        require_tls_for_rules(template, *rules)
+        require_tls_for_rules(self._deployment, template, *rules)
         for note in notes_on_rules(self._deployment, template, *rules):
             say(f"  {note}")
         return best.index

@@ -21,7 +21,6 @@ import contextlib
 import secrets
 import tempfile
 import time
-from collections.abc import Iterable
 
 from .. import preflight
 from ..cell import View
@@ -39,10 +38,7 @@ from ..waiting import GaveUp, wait
 from . import abort
 
 SIZE = FIRST_PODS
-
-
-class OldImage(Failure):
-    """A pod's lockctl can't create the new cell."""
+READY_S = 45.0  # DNS caches can keep a healthy pod unready for 35 s
 
 
 def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
@@ -68,6 +64,8 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
             preflight.require_restartable_pods(deployment, stateful_set.replicas, view is not None)
         source.check_before_stopping(stateful_set.container, restore.pod_count)
         preflight.refuse_external_members(views)
+        if source.command == "restore":
+            preflight.require_proven_template(deployment, view is not None)
         steps.premise = view.cell if view else ""
         steps.notes += preflight.check_old_cell(deployment, progress, view, holders_stopped)
     else:
@@ -151,11 +149,12 @@ class Restore(Maintenance):
             raise Failure(f"somebody has removed {MAINTENANCE} from {IDS}. Pause GitOps. "
                           + advice_on_starting_over(self._progress))
 
-    def _check_image(self, indexes: Iterable[int], advice: str = "") -> None:
-        for volume in (self.volumes[index] for index in indexes):
+    def _check_image(self) -> None:
+        for volume in self.volumes:
             if not self.on(volume, "show its lockctl's options", volume.can_restore):
-                container = self._cluster.pods()[volume.index].container
-                raise OldImage(preflight.describe_old_image(container) + advice)
+                raise Failure(preflight.describe_old_image(
+                    self._cluster.pods()[volume.index].container,
+                    "apply it with `kubectl apply`. Then delete the pods"))
 
     # -- stopping ----------------------------------------------------------------------------------
 
@@ -204,8 +203,7 @@ class Restore(Maintenance):
                 (followers[:1], "a follower's pod to restart", "The other pods might not either.")):
             try:
                 wait(goal, lambda: self.make_idle(indexes, old), self._deployment.timeout_s, advice)
-                self._check_image(indexes)
-            except (GaveUp, OldImage) as error:
+            except GaveUp as error:
                 say("The cell couldn't be started again, so the command is aborted:")
                 abort.plan(self._deployment).run()
                 raise Failure(f"the cell wasn't stopped: {error}") from None
@@ -214,8 +212,7 @@ class Restore(Maintenance):
 
     def generate(self, view: View | None) -> None:
         progress = self._progress
-        self._check_image(range(self.pod_count),
-                          ". Then delete the pods, and run the command again")
+        self._check_image()
         if progress.phase == STOPPING:
             progress.stage = self._choose_stage(view)
             self._enter(GENERATING)
@@ -347,17 +344,39 @@ class Restore(Maintenance):
                             lambda: cluster.check_no_pods_from(SIZE), STUCK_POD_ADVICE)
             former = {key: None for key in ids.data if key.startswith(ID_PREFIX)}
             cluster.change_ids({**former, f"{ID_PREFIX}0": "1", MAINTENANCE: None})
-        deployment.wait("the new cell to start", self._make_running,
-                        "`kubectl describe pod` and `kubectl logs` show more.")
+        deployment.wait("the new cell to have a leader", self._check_leader,
+                        "`kubectl describe pod` and `kubectl logs` show more. If the manifest is "
+                        "at fault, correct it, and apply it with `kubectl apply`.")
+        say("  the new cell has a leader")
+        try:
+            wait("the pods to become ready", self._check_pods, min(deployment.timeout_s, READY_S))
+        except GaveUp as error:
+            say(f"warning: {error} The new cell works, but may be unable to spare a node. Repair "
+                "that pod, or use `kubectl holdfast replace`.")
         if self.pod_count > SIZE:
             say(f"  the claims from {pod_name(SIZE)} on are kept, with their files in old.*")
 
-    def _make_running(self) -> None:
+    def _restart_stuck_pods(self) -> None:
+        """Kubernetes doesn't replace a pod whose template has been corrected."""
+        stateful_set = self._cluster.require_stateful_set()
+        preflight.check_tls(self._deployment, stateful_set, is_new=False)
         for index, pod in self._cluster.pods().items():
-            if not pod.is_ready and self.is_idle(index, pod):
+            is_outdated = stateful_set.revision not in (None, pod.revision)
+            if not (pod.is_ready or pod.is_terminating) and (is_outdated
+                                                             or self.is_idle(index, pod)):
                 self._cluster.delete_pod(pod)
-        self._cluster.check_ready(range(SIZE))
+
+    def _check_leader(self) -> None:
+        self._restart_stuck_pods()
+        pods = self._cluster.pods()
+        if not any(pod.is_ready for pod in pods.values()):
+            raise NotYet("; ".join(self._cluster.describe(index, pods.get(index))
+                                   for index in range(SIZE)))
         cell = self._deployment.cell.leaders_view().cell
         if cell != self._progress.cell:
             raise Failure(f"the pods run cell {cell} instead of {self._progress.cell}. "
                           + START_OVER_ADVICE)
+
+    def _check_pods(self) -> None:
+        self._restart_stuck_pods()
+        self._cluster.check_ready(range(SIZE))

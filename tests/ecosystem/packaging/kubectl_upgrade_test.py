@@ -112,12 +112,9 @@ def test_restore_and_recover_refuse_the_old_image_before_they_stop_a_pod(operato
 def test_an_old_image_that_no_pod_runs_yet_is_refused_too(operator, old_manifest):
     operator.deploy()
     operator.plugin("backup cell.hf")
-    cluster, pods = operator.cluster, operator.uids("pods")
+    cluster = operator.cluster
     operator.apply(MANIFEST.replace(OWN_IMAGE, OLD_IMAGE))
-    refusal = operator.plugin(RESTORE + " --yes", status=1).splitlines()[-1]
-    assert OLD_IMAGE in refusal and "wasn't stopped" in refusal
-    assert len(pods.items() & operator.uids("pods").items()) == 2
-    assert operator.config_maps() == {"holdfast-ids": {"ID_OF_POD_0": "1"}}
+    operator.refuses(RESTORE + " --timeout 1s", OLD_IMAGE)
 
     cluster.stateful_set = None
     operator.wait_until(lambda: not cluster.pods, "the pods stay")

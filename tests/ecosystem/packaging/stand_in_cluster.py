@@ -5,7 +5,9 @@ namespaces, with only the commands that the image has. stand_in_kubectl.py is th
 """
 
 import contextlib
+import hashlib
 import http.client
+import json
 import os
 import re
 import runpy
@@ -37,6 +39,10 @@ AS_USER = [shutil.which("setpriv"), f"--reuid={IMAGE['USER_ID']}", f"--regid={IM
            "--clear-groups", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
 
 
+def revision_of(pod_spec):
+    return "holdfast-" + hashlib.sha256(json.dumps(pod_spec).encode()).hexdigest()[:10]
+
+
 class Claim:
     def __init__(self, directory):
         self.uid = str(uuid.uuid4())
@@ -50,7 +56,7 @@ class Claim:
 class Pod:
     def __init__(self, index, spec, directory):
         self.index, self.name, self.spec = index, f"holdfast-{index}", spec
-        self.uid = str(uuid.uuid4())
+        self.uid, self.revision = str(uuid.uuid4()), revision_of(spec)
         self.log = directory / f"{self.name}-{self.uid}.log"
         self.claim = None  # set when the pod is scheduled
         self.process = self.env = self.exit_code = None

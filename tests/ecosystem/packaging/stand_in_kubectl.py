@@ -22,6 +22,7 @@ import uuid
 import yaml  # type: ignore[import]
 
 from cell import ROOT
+from stand_in_cluster import revision_of
 
 CONTEXT = "trial"
 LEASE = "holdfast-lease"
@@ -208,7 +209,7 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
         elif kind == "pod":
             found = index_of(name) in cluster.pods and self._pod(cluster.pods[index_of(name)])
         else:
-            found = {"statefulset": cluster.stateful_set,
+            found = {"statefulset": cluster.stateful_set and with_status(cluster.stateful_set),
                      "configmap": cluster.config_maps.get(name),
                      "secret": name in cluster.secrets and {"metadata": {"name": name}},
                      "node": {"spec": {"unschedulable": cluster.is_cordoned}}}[kind]
@@ -220,7 +221,8 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
         exited = {"terminated": {"exitCode": pod.exit_code}} if pod.exit_code is not None else {}
         state = ({"running": {"startedAt": "2027-01-01T00:00:00Z"}} if pod.process else
                  {"waiting": {"reason": "CrashLoopBackOff" if exited else "ContainerCreating"}})
-        return {"metadata": metadata(pod.name, pod),
+        return {"metadata": metadata(pod.name, pod) | {
+                    "labels": {"controller-revision-hash": pod.revision}},
                 "spec": pod.spec | ({"nodeName": "machine"} if pod.claim else {}),
                 "status": {"conditions": [{"type": "Ready",
                                            "status": str(self.cluster.is_ready(pod))}],
@@ -276,6 +278,11 @@ def index_of(name):
 def metadata(name, resource):
     deletion = {"deletionTimestamp": "2027-01-01T00:00:00Z"} if resource.is_deleted else {}
     return {"name": name, "uid": resource.uid, **deletion}
+
+
+def with_status(stateful_set):
+    revision = revision_of(stateful_set["spec"]["template"]["spec"])
+    return stateful_set | {"status": {"updateRevision": revision}}
 
 
 def manifest_of(call):
