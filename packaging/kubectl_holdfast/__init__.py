@@ -23,6 +23,7 @@ Each module imports only those above it:
     volume        the shell scripts that read and write a pod's volume
     diagnosis     evidence that a volume is lost, and advice for a cell without a leader
     deployment    all of the above for one cell, as the commands receive it
+    outlook       the cell's state and the next command, after a failure
     tls           the checks of the TLS setting and of its Secret
     rollout       replaces the pods for `update`
     membership    the steps that `scale` and `replace` share

@@ -17,6 +17,7 @@ from .console import Failure, complain, say
 from .deployment import Deployment
 from .kubectl import Kubectl
 from .lease import Lease
+from .outlook import Outlook
 from .plan import Plan, carry_out
 from .sources import BackupFile, Survivor
 
@@ -122,12 +123,16 @@ def parse_arguments() -> argparse.Namespace:
     return options
 
 
-def run(options: argparse.Namespace) -> None:
-    kubectl = Kubectl(options.kubeconfig, options.context, options.namespace)
-    say(f"Context {kubectl.context or '(none)'}, namespace {kubectl.namespace}")
-    deployment = Deployment(kubectl, options.filename, options.timeout)
+def cell_options(options: argparse.Namespace) -> list[str]:
+    """The options that another command needs to work on the same cell."""
+    return [word for name in ("namespace", "context", "kubeconfig", "filename")
+            if (value := getattr(options, name)) != DEFAULTS[name]
+            for word in (f"--{name}", str(value))]
+
+
+def run(options: argparse.Namespace, deployment: Deployment, outlook: Outlook) -> None:
     if options.command == "status":
-        return status.show(deployment)
+        return status.show(deployment, outlook)
     # A plan is made twice, but the backup is read and uploaded for its check only once.
     backup_file = functools.cache(lambda: BackupFile(deployment, options.file))
     planners: dict[str, Callable[[], Plan]] = {
@@ -147,7 +152,7 @@ def run(options: argparse.Namespace) -> None:
         deployment.journal.load()
         return planners[options.command]()
 
-    lease = None if options.command == "backup" else Lease(kubectl, options.command)
+    lease = None if options.command == "backup" else Lease(deployment.kubectl, options.command)
     carry_out(make_plan, lease, dry_run=options.dry_run, confirmed=options.yes)
 
 
@@ -157,14 +162,16 @@ def main() -> int:
     # Like Ctrl-C, SIGTERM then stops kubectl, deletes a partial backup and releases the lease.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     options = parse_arguments()
+    outlook = None
     try:
-        run(options)
-    except (Failure, OSError) as error:
-        complain(str(error))
-        return 1
-    except KeyboardInterrupt:
-        can_abort = options.command in ("restore", "recover")
-        complain("interrupted. Run the same command again to finish the job"
-                 + (", or `kubectl holdfast abort` to undo it" if can_abort else ""))
-        return 130
+        kubectl = Kubectl(options.kubeconfig, options.context, options.namespace, options.timeout)
+        say(f"Context {kubectl.context or '(none)'}, namespace {kubectl.namespace}")
+        deployment = Deployment(kubectl, options.filename, options.timeout)
+        outlook = Outlook(deployment, options.command, cell_options(options))
+        run(options, deployment, outlook)
+    except (Failure, OSError, KeyboardInterrupt) as cause:
+        is_interrupted = isinstance(cause, KeyboardInterrupt)
+        problem = "interrupted" if is_interrupted else str(cause).rstrip(". ")
+        complain(f"{problem}. {outlook.after(cause) if outlook else ''}".rstrip())
+        return 130 if is_interrupted else 1
     return 0

@@ -12,6 +12,22 @@ class NotYet(Failure):
     """A failure that may pass. Inside `wait`, the attempt is retried."""
 
 
+class CannotFinish(Failure):
+    """Repeating the unfinished `restore` or `recover` as it is would fail again."""
+
+
+class CannotAbort(Failure):
+    """`abort` would refuse."""
+
+
+class MustStartOver(CannotFinish, CannotAbort):
+    """Only a new restore can help."""
+
+
+class Busy(Failure):
+    """Another command has the lease."""
+
+
 def printable(text: str) -> str:
     """Escapes what a terminal would act on or hide, including line breaks."""
     return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)

@@ -10,15 +10,13 @@ from .cell import Cell, View
 from .cluster import IDS, MAINTENANCE, Cluster, pod_name
 from .console import Failure
 from .diagnosis import advice_without_leader
-from .journal import ABORTED, ABORTING, STARTING, STOPPING, Journal, Progress
+from .journal import STOPPING, Journal
 from .kubectl import Kubectl
 from .manifest import Manifest
 from .waiting import GaveUp, T
 
 # How long a precondition may be false before a command refuses. An election takes less.
 SETTLE_S = 15.0
-REPEAT_ADVICE = "Fix the cause, and run the same command again."
-START_OVER_ADVICE = "To start over from a backup, see When abort refuses in kubernetes.md."
 
 
 class Deployment:
@@ -31,7 +29,7 @@ class Deployment:
         self.journal = Journal(kubectl)
 
     def wait(self, goal: str, attempt: Callable[[], T], advice: str = "") -> T:
-        return waiting.wait(goal, attempt, self.timeout_s, f"{advice} {REPEAT_ADVICE}".lstrip())
+        return waiting.wait(goal, attempt, self.timeout_s, advice)
 
     def settle(self, goal: str, attempt: Callable[[], T], advice: str = "") -> T:
         """A short wait, for a precondition."""
@@ -51,7 +49,9 @@ class Deployment:
         return self.settle_with_leader(self.cell.leaders_view)
 
     def advice_without_leader(self) -> str:
-        if self.journal.progress() or self.cluster.ids_or_defaults().in_maintenance:
+        if self.journal.progress():
+            return ""  # the outlook has the advice
+        if self.cluster.ids_or_defaults().in_maintenance:
             return "The pods are in maintenance."
         return advice_without_leader(self.cluster, self.cell)
 
@@ -69,18 +69,9 @@ class Deployment:
         return [f"the claim of {pod_name(index)} is being deleted, so its data will be lost."
                 for index, claim in self.cluster.claims().items() if claim.is_terminating]
 
-    @staticmethod
-    def describe_unfinished(progress: Progress) -> str:
-        if progress.phase in (ABORTING, ABORTED):
-            return "a `kubectl holdfast abort` is unfinished. Run it again."
-        return (f"a `kubectl holdfast {progress.command}` is unfinished, in the phase "
-                f"{progress.phase}. Run it again"
-                + (f". {START_OVER_ADVICE}" if progress.phase == STARTING
-                   else ", or go back to the old cell with `kubectl holdfast abort`."))
-
     def require_no_restore(self) -> None:
-        if progress := self.journal.progress():
-            raise Failure(self.describe_unfinished(progress))
+        if self.journal.progress():
+            raise Failure("an unfinished command must be finished or undone first")
         if self.cluster.ids_or_defaults().in_maintenance:
             raise Failure(f"{MAINTENANCE} is set in the ConfigMap {IDS}, so pods start without "
                           "their daemons. If you set it yourself on a running cell, remove it. If "

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from .console import Failure, say
+from .console import CannotFinish, say
 from .kubectl import Json
 
 # Selects what `lockctl snapshot inspect` lists as longestHolders, beside the number of all leases.
@@ -54,6 +54,7 @@ def require_covered(holders: Iterable[Holder], longest_ttl_s: float) -> None:
         + (", and there may be more:" if len(longer) >= MOST_LISTED else ":"))
     for holder in longer[:MOST_LISTED]:
         say(f"  {holder}")
-    raise Failure(f"the holder of {longer[0]} could overlap the next one. Repeat the command with "
-                  f"--longest-ttl {math.ceil(longer[0].wait_ms / 1000)}s, or stop every such "
-                  "holder and add --holders-stopped")
+    raise CannotFinish(
+        f"the holder of {longer[0]} could overlap the next one. Repeat the command with "
+        f"--longest-ttl {math.ceil(longer[0].wait_ms / 1000)}s, or stop every such holder and add "
+        "--holders-stopped")

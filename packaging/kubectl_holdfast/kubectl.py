@@ -7,11 +7,12 @@ import io
 import json
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import IO, Any
 
 from .console import Failure, NotYet, one_line
 from .transfer import Transfer
+from .waiting import GaveUp, T, wait
 
 Json = dict[str, Any]
 
@@ -36,6 +37,10 @@ class Unreachable(NotYet):
     """kubectl has timed out, couldn't run a command in a pod, or lost part of its output."""
 
 
+class RequestFailed(Failure):
+    """A call of kubectl has failed, for a reason other than missing rights."""
+
+
 @contextlib.contextmanager
 def running(name: str, timeout_s: float) -> Iterator[None]:
     try:
@@ -46,9 +51,17 @@ def running(name: str, timeout_s: float) -> Iterator[None]:
         raise Failure(f"can't run kubectl: {error.strerror}. Is it on PATH?") from None
 
 
+def failure_of(arguments: Sequence[str], stderr: bytes) -> Failure:
+    kind = Failure if b"(Forbidden)" in stderr else RequestFailed
+    return kind(f"`kubectl {' '.join(arguments[:2])}` failed: {one_line(stderr)}")
+
+
 class Kubectl:
-    def __init__(self, kubeconfig: str | None, context: str | None, namespace: str | None) -> None:
-        self.before_change: Callable[[], None] = lambda: None  # raises Failure to prevent it
+    def __init__(self, kubeconfig: str | None, context: str | None, namespace: str | None,
+                 retry_s: float) -> None:
+        self.retry_s = retry_s  # for how long a failed read is retried
+        self.guard: Callable[[], None] = lambda: None  # raises Failure to prevent a change
+        self.may_have_changed = False
         self._rights: dict[str, bool] = {}
         self.options = [f"--kubeconfig={kubeconfig}"] if kubeconfig else []
         # Both are looked up once, because another terminal may switch contexts during a command.
@@ -77,8 +90,24 @@ class Kubectl:
     def run(self, *arguments: str, stdin: bytes = b"") -> bytes:
         done = self.attempt(*arguments, stdin=stdin)
         if done.returncode != 0:
-            raise Failure(f"`kubectl {' '.join(arguments[:2])}` failed: {one_line(done.stderr)}")
+            raise failure_of(arguments, done.stderr)
         return done.stdout
+
+    def retrying(self, request: Callable[[], T]) -> T:
+        """`request` must be safe to repeat."""
+        def attempt() -> T:
+            try:
+                return request()
+            except RequestFailed as failure:
+                raise NotYet(str(failure)) from None
+
+        try:
+            return wait("the API server", attempt, self.retry_s)
+        except GaveUp as error:  # a caller must not take this for the timeout of its own wait
+            raise RequestFailed(str(error) if self.retry_s else error.obstacle) from None
+
+    def _read(self, *arguments: str) -> list[Json]:
+        return parse_objects(self.retrying(lambda: self.run(*arguments, "-o", "json")))
 
     def exec(self, pod: str, *command: str, timeout_s: float, stdin: IO[bytes] | None = None,
              stdout: IO[bytes] | None = None) -> subprocess.CompletedProcess[bytes]:
@@ -104,18 +133,28 @@ class Kubectl:
 
     def may(self, right: str) -> bool:
         """`right` has the arguments of `kubectl auth can-i`."""
+        def ask() -> bool:
+            done = self.attempt("auth", "can-i", *right.split())
+            if done.returncode != 0 and not done.stdout.startswith(b"no"):
+                raise failure_of(("auth", "can-i"), done.stderr)
+            return done.returncode == 0
+
         if right not in self._rights:
-            self._rights[right] = self.attempt("auth", "can-i", *right.split()).returncode == 0
+            self._rights[right] = self.retrying(ask)
         return self._rights[right]
 
     def get(self, kind: str, name: str) -> Json | None:
-        found = parse_objects(self.run("get", kind, name, "--ignore-not-found", "-o", "json"))
+        found = self._read("get", kind, name, "--ignore-not-found")
         return found[0] if found else None
 
     def get_all(self, kind: str, *options: str) -> list[Json]:
-        return parse_objects(self.run("get", kind, *options, "-o", "json"))
+        return self._read("get", kind, *options)
 
     # -- changes -----------------------------------------------------------------------------------
+
+    def before_change(self) -> None:
+        self.guard()
+        self.may_have_changed = True
 
     def change(self, *arguments: str, stdin: bytes = b"") -> bytes:
         self.before_change()

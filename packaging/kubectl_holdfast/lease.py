@@ -16,7 +16,7 @@ import threading
 import time
 from collections.abc import Iterator
 
-from .console import Failure, complain, say
+from .console import Busy, Failure, complain, say
 from .kubectl import Json, Kubectl
 
 LEASE = "holdfast-lease"
@@ -45,6 +45,7 @@ class Lease:
     def __init__(self, kubectl: Kubectl, command: str) -> None:
         self._guarded = kubectl
         self._kubectl = copy.copy(kubectl)  # writing the lease itself needs no confirmation
+        self._kubectl.retry_s = 0  # neither the background renewal nor the release may block
         self._duration_s = duration_from(os.environ.get("HOLDFAST_TEST_LEASE_SECONDS"))
         self._token = secrets.token_hex(8)
         self._holder = (f"`kubectl holdfast {command}` (process {os.getpid()} of user "
@@ -73,7 +74,7 @@ class Lease:
 
     def wait_until_free(self) -> Json | None:
         """Refuses while another command renews the lease. Returns the lease if it has expired."""
-        first = found = self._read()
+        first = found = self._guarded.retrying(self._read)
         if first is None or data_of(first) == data_of(self._expired):
             return first
         duration_s = duration_from((data_of(first) or {}).get("seconds"))
@@ -81,12 +82,12 @@ class Lease:
         deadline = time.monotonic() + duration_s
         while (remaining_s := deadline - time.monotonic()) > 0:
             time.sleep(min(1.0, remaining_s))
-            found = self._read()
+            found = self._guarded.retrying(self._read)
             if found is None:
                 return None
             if data_of(found) != data_of(first):
-                raise Failure(f"{holder_of(found)} is running, and only one command may change the "
-                              "cell at a time. Wait for it to finish, or interrupt it")
+                raise Busy(f"{holder_of(found)} is running, and only one command may change the "
+                           "cell at a time. Wait for it to finish, or interrupt it")
         self._expired = found
         return found
 
@@ -96,7 +97,8 @@ class Lease:
             try:
                 return self._write(expired)
             except Failure as failure:
-                if data_of(self._read()) == data_of(expired):  # no other command was faster
+                found = self._guarded.retrying(self._read)
+                if data_of(found) == data_of(expired):  # no other command was faster
                     raise Failure(f"can't take the lease {LEASE}: {failure}") from None
 
     @contextlib.contextmanager
@@ -105,7 +107,7 @@ class Lease:
         is_over = threading.Event()
         try:
             self._take()
-            self._guarded.before_change = self._confirm
+            self._guarded.guard = lambda: self._guarded.retrying(self._confirm)
             threading.Thread(target=self._keep_renewing, args=[is_over], daemon=True).start()
             yield
         finally:
@@ -123,8 +125,7 @@ class Lease:
             found = self._read()
             if not self._is_ours(found):
                 successor = f" to {holder_of(found)}" if found else ""
-                raise Failure(f"this command has lost its lease{successor}, so it has stopped. See "
-                              "`kubectl holdfast status` before you run it again")
+                raise Busy(f"this command has lost its lease{successor}, so it has stopped")
             self._write(found)
 
     def _keep_renewing(self, is_over: threading.Event) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 from .cluster import IDS, NAME, TLS, Ids, StatefulSet
 from .console import Failure
 from .files import replacing, require_replaceable
-from .kubectl import Json, Kubectl, parse_objects
+from .kubectl import Json, Kubectl, RequestFailed, Unreachable, parse_objects
 
 DOCUMENT = re.compile(rb".+?(?=^---|\Z)", re.MULTILINE | re.DOTALL)
 IS_STATEFUL_SET = re.compile(rb"""^[ \t]*"?kind"?:[ \t]*["']?StatefulSet\b""", re.MULTILINE)
@@ -33,7 +33,13 @@ class Manifest:
 
     def _find(self, kind: str, name: str) -> Json | None:
         self.require_file()
-        output = self._kubectl.run("create", "--dry-run=client", "-o", "json", "-f", str(self.path))
+        parse = "create", "--dry-run=client", "-o", "json", "-f", str(self.path)
+        try:
+            output = self._kubectl.run(*parse)
+        except (RequestFailed, Unreachable):
+            # This needs the API server too. If it fails while that responds, the file is invalid.
+            self._kubectl.get("statefulset", NAME)
+            output = self._kubectl.run(*parse)
         return next((each for each in parse_objects(output)
                      if (each["kind"], each["metadata"].get("name")) == (kind, name)), None)
 

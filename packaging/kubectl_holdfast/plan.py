@@ -13,7 +13,7 @@ from .lease import Lease
 
 @dataclass
 class Plan:
-    outcome: str  # printed at the end, also if there are no steps
+    outcome: str | Callable[[], str]  # printed at the end, also if there are no steps
     needs_confirmation: bool = True
     notes: list[str] = field(default_factory=list)
     premise: str = ""  # a fact from the notes that must still hold after the confirmation
@@ -37,7 +37,7 @@ class Plan:
         for number, (description, action) in enumerate(self.steps, 1):
             say(f"[{number}/{len(self.steps)}] {description}")
             action()
-        say(self.outcome)
+        say(self.outcome if isinstance(self.outcome, str) else self.outcome())
 
 
 def confirm() -> None:
@@ -46,7 +46,7 @@ def confirm() -> None:
     if not answer.endswith("\n") or not sys.stdin.isatty():
         print(flush=True)
     if answer.strip().lower() not in ("y", "yes"):
-        raise Failure("not confirmed, so nothing was changed. Answer y, or pass --yes")
+        raise Failure("not confirmed. Answer y, or pass --yes")
 
 
 def carry_out(make_plan: Callable[[], Plan], lease: Lease | None, *, dry_run: bool,

@@ -27,8 +27,8 @@ def require_rights(deployment: Deployment, *, scales: bool, applies_manifest: bo
     if applies_manifest:
         rights.append("create statefulsets")
     if missing := [right for right in rights if not deployment.kubectl.may(right)]:
-        raise Failure("you lack rights that this command needs, so nothing was changed. `kubectl "
-                      f"auth can-i` doesn't confirm: {', '.join(missing)}. See plugin-role.yaml")
+        raise Failure("you lack rights that this command needs. `kubectl auth can-i` "
+                      f"doesn't confirm: {', '.join(missing)}. See plugin-role.yaml")
 
 
 def check_template(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -> None:
@@ -98,8 +98,7 @@ def refuse_external_members(views: list[View]) -> None:
                           "and repeat this command once the pods are gone")
 
 
-def check_old_cell(deployment: Deployment, progress: Progress, view: View | None,
-                   holders_stopped: bool) -> list[str]:
+def check_old_cell(deployment: Deployment, progress: Progress, view: View | None) -> list[str]:
     """Refuses a TTL that the cell shows to be too short. Returns notes on what will be replaced."""
     if progress.applies_manifest:
         return ["this namespace has no cell to stop. If the source's cell still runs elsewhere, "
@@ -116,7 +115,7 @@ def check_old_cell(deployment: Deployment, progress: Progress, view: View | None
     except (NotYet, Refused) as error:  # a broken cell must not prevent its own replacement
         return [f"cell {view.cell} has a leader, but its leases can be checked only after it has "
                 f"stopped: {error}"]
-    if not holders_stopped:
+    if not progress.holders_stopped:
         require_covered(holders, progress.longest_ttl_s)
     return [f"cell {view.cell} is working: it has a leader and {count} leases. Its holders "
             "will lose their locks, and its keys and rules will be replaced."]

@@ -10,12 +10,13 @@ from typing import Protocol
 
 from .backup_file import SQLITE_HEADER, summarize
 from .cluster import DATA_DIR, FIRST_PODS, Container
-from .console import Failure, NotYet, say
+from .console import CannotFinish, Failure, NotYet, say
 from .deployment import Deployment
 from .preflight import require_tls_for_rules
 from .tls import notes_on_rules
 from .volume import Contents, Unusable, Volume, digest_of
 
+NO_DATA = "no volume has usable data. Use `kubectl holdfast restore` with a backup"
 ORIGIN_DIGITS = 8  # of a cell's ID, which a restore keeps
 ELECTION_S = 3.0  # a cell that has only just lost its leader has another by then
 
@@ -23,6 +24,7 @@ ELECTION_S = 3.0  # a cell that has only just lost its leader has another by the
 class Source(Protocol):
     command: str
     description: str
+    file: str  # empty for `recover`
     identity: str  # a resumed run must have the same
     needs_volumes: bool  # `choose_stage` must get the contents of every usable volume
 
@@ -54,7 +56,7 @@ class BackupFile:
 
     def __init__(self, deployment: Deployment, path: Path) -> None:
         self._deployment = deployment
-        self.description = str(path)
+        self.description = self.file = str(path)
         if not path.is_file():
             raise Failure(f"{path} is not a file. Pass a backup from `kubectl holdfast backup`")
         # The file stays open, so a newer backup that replaces it can't change the source.
@@ -96,7 +98,7 @@ class BackupFile:
         # Pods in maintenance have nothing to stop, and are checked in the next step.
         is_serving = any(pod.is_ready for pod in deployment.cluster.pods().values())
         if is_serving or not deployment.cluster.ids_or_defaults().in_maintenance:
-            deployment.wait("a pod to check the backup", check, "Nothing was changed.")
+            deployment.wait("a pod to check the backup", check)
 
     def _find_stage(self, volumes: list[Volume]) -> Volume:
         stage = max(volumes, key=lambda volume: volume.space().free)
@@ -104,7 +106,7 @@ class BackupFile:
         return stage
 
     def _reject(self, error: Unusable) -> Failure:
-        return Failure(f"{self.description} can't be restored: {error}")
+        return CannotFinish(f"{self.description} can't be restored: {error}")
 
     def _verify_stream(self, volume: Volume) -> None:
         """Leaves nothing on the volume, because the plan hasn't been confirmed yet."""
@@ -133,6 +135,7 @@ class BackupFile:
 class Survivor:
     command = "recover"
     description = "the volume with the newest data"
+    file = ""
     identity = "volumes"
     needs_volumes = True
 
@@ -144,8 +147,8 @@ class Survivor:
 
     def check_before_stopping(self, template: Container, pod_count: int) -> None:
         if not self._deployment.cluster.claims():
-            raise Failure("this namespace has no volumes to recover from. Pass the cell's "
-                          "--namespace, or use `kubectl holdfast restore`")
+            raise CannotFinish("this namespace has no volumes to recover from. Pass the cell's "
+                               "--namespace, or use `kubectl holdfast restore`")
         if self._refuse_leader(pod_count):
             time.sleep(ELECTION_S)
             self._refuse_leader(pod_count)
@@ -156,21 +159,21 @@ class Survivor:
         for view in views.values():
             # Pods that were copied from another namespace see the original cell's leader.
             if view.leader and (view.leader.pod is not None or view.leader.is_external):
-                raise Failure(f"the cell has a leader, node {view.leader.id} at "
-                              f"{view.leader.address}, so it needs no recovery. For a pod that "
-                              "lost its volume, use `kubectl holdfast replace`")
+                raise CannotFinish(f"the cell has a leader, node {view.leader.id} at "
+                                   f"{view.leader.address}, so it needs no recovery. For a pod "
+                                   "that lost its volume, use `kubectl holdfast replace`")
         for index, pod in self._deployment.cluster.pods().items():
             if pod.is_ready and index not in views:
                 raise Failure(f"{pod.name} is ready, so the cell may have a leader, but lockctl "
                               "can't be run there. If its machine is dead, wait until Kubernetes "
                               "has noticed that")
         if sum(bool(view.own and view.own.is_empty) for view in views.values()) == pod_count:
-            raise Failure("no volume has any data. Use `kubectl holdfast restore` with a backup")
+            raise CannotFinish(NO_DATA)
         return bool(views)
 
     def choose_stage(self, volumes: list[Volume], found: dict[Volume, Contents]) -> int:
         if not found:
-            raise Failure("no volume has usable data. Use `kubectl holdfast restore` with a backup")
+            raise CannotFinish(NO_DATA)
         # Within a cell, revisions grow with slots. A volume left from before an earlier restore
         # may have a higher slot, but not a higher revision.
         best = max(found, key=lambda volume: (found[volume].revision, found[volume].slot))

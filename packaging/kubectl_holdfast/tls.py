@@ -37,8 +37,8 @@ def require_secret(deployment: Deployment, alternative: str = "") -> None:
                                       namespace=shlex.quote(kubectl.namespace),
                                       backup=BACKUP_IDENTITY).splitlines():
         say(f"  {line}")
-    raise Failure(f"the namespace {kubectl.namespace} has no Secret {TLS_SECRET}, so nothing was "
-                  f"changed. Create it as shown above, and run the command again{alternative}")
+    raise Failure(f"the namespace {kubectl.namespace} has no Secret {TLS_SECRET}. Create it as "
+                  f"shown above, and run the command again{alternative}")
 
 
 def describe_rules_off(deployment: Deployment) -> str:
@@ -67,7 +67,7 @@ def has_backup_secret(deployment: Deployment) -> bool:
 def require_setting_for_empty_pod(deployment: Deployment, index: int) -> None:
     if deployment.cluster.require_stateful_set().container.lacks_tls_setting:
         raise Failure(
-            f"the StatefulSet {NAME} doesn't set {TLS}, without which an empty pod can't start, so "
-            f'nothing was changed. To stay without TLS, set it to "off" in '
+            f"the StatefulSet {NAME} doesn't set {TLS}, without which an empty pod can't start. "
+            'To stay without TLS, set it to "off" in '
             f"{deployment.manifest.path}, and apply that with `kubectl apply`. Then delete the pod "
             f"{pod_name(index)} if it has exited, and run the command again")

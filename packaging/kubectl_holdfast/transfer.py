@@ -1,8 +1,8 @@
 """Streams the input and output of a `kubectl exec`, and makes sure that all output has arrived.
 
 kubectl may drop the output that is in transit when the pod's command exits, and still exit with 0
-(kubernetes/kubernetes#60140). So a shell in the pod prints the command's exit status and a mark, and
-exits only at the end of its input, which the plugin closes once it has received the mark.
+(kubernetes/kubernetes#60140). So a shell in the pod prints the command's exit status and a mark,
+and exits only at the end of its input, which the plugin closes once it has received the mark.
 """
 
 from __future__ import annotations

@@ -15,6 +15,10 @@ REPORT_INTERVAL_S = 10.0
 class GaveUp(Failure):
     """A wait has timed out."""
 
+    def __init__(self, message: str, obstacle: str) -> None:
+        super().__init__(message)
+        self.obstacle = obstacle
+
 
 def wait(goal: str, attempt: Callable[[], T], timeout_s: float, advice: str = "") -> T:
     """Calls `attempt` until it no longer raises NotYet. `goal` continues "waiting for"."""
@@ -27,7 +31,8 @@ def wait(goal: str, attempt: Callable[[], T], timeout_s: float, advice: str = ""
             now = time.monotonic()
             if now >= deadline:
                 raise GaveUp(f"gave up after {timeout_s:g}s of waiting for {goal}: "
-                             f"{str(obstacle).rstrip('.')}. {advice}".rstrip()) from None
+                             f"{str(obstacle).rstrip('.')}. {advice}".rstrip(),
+                             str(obstacle)) from None
             if now >= next_report:
                 say(f"  waiting for {goal}: {obstacle}")
                 next_report = now + REPORT_INTERVAL_S

@@ -117,7 +117,7 @@ def plan_for_existing_cell(deployment: Deployment, has_ids: bool) -> Plan:
         view = deployment.require_leader()
     except Failure as failure:
         raise Failure(f"the StatefulSet {NAME} exists, and a new cell could grant locks that are "
-                      f"still held, so nothing was changed: {failure}") from None
+                      f"still held: {failure}") from None
     steps = Plan(f"Cell {view.cell} is already installed. To apply a changed manifest, use "
                  "`kubectl holdfast update`.", needs_confirmation=False)
     if not has_ids:

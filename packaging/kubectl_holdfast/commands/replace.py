@@ -78,8 +78,8 @@ def why_replace(deployment: Deployment, index: int, member: Node, discard_volume
         return wait(
             f"{pod_name(index)} to show whether it has its data", diagnose,
             min(deployment.timeout_s, POD_START_S),
-            "That is not evidence that its data is gone, so nothing was changed. If the pod can't "
-            "be repaired, add --discard-volume, which deletes whatever its volume holds.")
+            "That is not evidence that its data is gone. If the pod can't be repaired, add "
+            "--discard-volume, which deletes whatever its volume holds.")
     except GaveUp:
         if not discard_volume:
             raise

@@ -26,8 +26,8 @@ from .. import preflight
 from ..cell import View
 from ..cluster import (FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, claim_name,
                        pod_name)
-from ..console import Failure, NotYet, say
-from ..deployment import START_OVER_ADVICE, Deployment
+from ..console import CannotFinish, Failure, MustStartOver, NotYet, say
+from ..deployment import Deployment
 from ..holders import require_covered
 from ..journal import ABORTED, ABORTING, COPYING, GENERATING, STARTING, STOPPING, Progress
 from ..maintenance import Maintenance
@@ -44,7 +44,8 @@ READY_S = 45.0  # DNS caches can keep a healthy pod unready for 35 s
 def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
          holders_stopped: bool) -> Plan:
     progress = load_progress(deployment, source, longest_ttl_s)
-    restore, manifest = Restore(deployment, source, progress, holders_stopped), deployment.manifest
+    progress.file, progress.holders_stopped = source.file, holders_stopped
+    restore, manifest = Restore(deployment, source, progress), deployment.manifest
     steps = Plan("The new cell is running, and all its locks are free. Restart Go, Node and Java "
                  "clients, and repeat any bans and rule changes that the source lacks.")
     is_new = progress.applies_manifest and progress.phase == STOPPING
@@ -67,7 +68,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
         if source.command == "restore":
             preflight.require_proven_template(deployment, view is not None)
         steps.premise = view.cell if view else ""
-        steps.notes += preflight.check_old_cell(deployment, progress, view, holders_stopped)
+        steps.notes += preflight.check_old_cell(deployment, progress, view)
     else:
         steps.notes.append(f"resuming in the phase {progress.phase}.")
         preflight.check_tls(deployment, stateful_set, is_new)
@@ -110,35 +111,23 @@ def load_progress(deployment: Deployment, source: Source, longest_ttl_s: float) 
                         replicas=stateful_set.replicas if stateful_set else None,
                         was_in_maintenance=is_stopped)
     if progress.phase in (ABORTING, ABORTED):
-        raise Failure(deployment.describe_unfinished(progress))
-    progress.longest_ttl_s = max(progress.longest_ttl_s, longest_ttl_s)
+        raise Failure("the `abort` must be finished first")
     if progress.phase == STOPPING:
         progress.command, progress.source = source.command, source.identity
         progress.applies_manifest |= stateful_set is None
-        return progress
-    if progress.source != source.identity:
-        advice = (f"Finish it with that source. {START_OVER_ADVICE}" if progress.phase == STARTING
-                  else "To use this one, run `kubectl holdfast abort` first")
-        raise Failure(f"a `kubectl holdfast {progress.command}` is unfinished, in the phase "
-                      f"{progress.phase}, and began with another source ({progress.source}). "
-                      + advice)
-    if stateful_set is None or (progress.phase != STARTING and not in_maintenance):
+    elif progress.source != source.identity:
+        raise Failure(f"the unfinished command began with another source ({progress.source})")
+    elif stateful_set is None or (progress.phase != STARTING and not in_maintenance):
         raise Failure(f"the unfinished `{progress.command}` can't be resumed, because the "
-                      f"StatefulSet or {MAINTENANCE} was removed meanwhile. "
-                      + advice_on_starting_over(progress))
+                      f"StatefulSet or {MAINTENANCE} was removed meanwhile")
+    progress.longest_ttl_s = max(progress.longest_ttl_s, longest_ttl_s)
     return progress
 
 
-def advice_on_starting_over(progress: Progress) -> str:
-    return ("Run `kubectl holdfast abort`, and then start over."
-            if progress.phase in (STOPPING, GENERATING) else START_OVER_ADVICE)
-
-
 class Restore(Maintenance):
-    def __init__(self, deployment: Deployment, source: Source, progress: Progress,
-                 holders_stopped: bool) -> None:
+    def __init__(self, deployment: Deployment, source: Source, progress: Progress) -> None:
         super().__init__(deployment, progress.run)
-        self._source, self._progress, self._holders_stopped = source, progress, holders_stopped
+        self._source, self._progress = source, progress
         self._stopped_at = 0.0
 
     def _enter(self, phase: str) -> None:
@@ -146,8 +135,7 @@ class Restore(Maintenance):
 
     def _require_maintenance(self) -> None:
         if not self._cluster.ids_or_defaults().in_maintenance:
-            raise Failure(f"somebody has removed {MAINTENANCE} from {IDS}. Pause GitOps. "
-                          + advice_on_starting_over(self._progress))
+            raise Failure(f"somebody has removed {MAINTENANCE} from {IDS}. Pause GitOps")
 
     def _check_image(self) -> None:
         for volume in self.volumes:
@@ -179,7 +167,7 @@ class Restore(Maintenance):
         self._deployment.wait(
             "all pods to run without daemons", stop_all,
             f"{STUCK_POD_ADVICE} If a pod can't start because its volume is lost, delete its claim "
-            "and the pod. `kubectl holdfast abort` goes back to the old cell.")
+            "and the pod.")
         # A resumed run waits anew, so that it depends on no other machine's clock.
         self._stopped_at = time.monotonic()
 
@@ -231,16 +219,12 @@ class Restore(Maintenance):
     def _choose_stage(self, view: View | None) -> int:
         for volume in self.volumes:
             self.on(volume, "delete the drafts of abandoned restores", volume.remove_work)
-        try:
-            found = self._read_volumes(view)
-            if not self._holders_stopped:
-                require_covered((holder for each in found.values() for holder in each.holders),
-                                self._progress.longest_ttl_s)
-            return self._deployment.wait("the source to be checked",
-                                         lambda: self._source.choose_stage(self.volumes, found))
-        except Failure as failure:
-            raise Failure(f"{str(failure).rstrip('.')}. The old cell's data is unchanged, and "
-                          "`kubectl holdfast abort` goes back to it.") from None
+        found = self._read_volumes(view)
+        if not self._progress.holders_stopped:
+            require_covered((holder for each in found.values() for holder in each.holders),
+                            self._progress.longest_ttl_s)
+        return self._deployment.wait("the source to be checked",
+                                     lambda: self._source.choose_stage(self.volumes, found))
 
     def _read_volumes(self, view: View | None) -> dict[Volume, Contents]:
         """If the cell had a leader, the other volumes could add only leases that have ended."""
@@ -271,9 +255,9 @@ class Restore(Maintenance):
             return False
 
         if self._progress.phase == COPYING and sum(map(has_run, self.volumes[:SIZE])) > SIZE // 2:
-            raise Failure("the new cell has run since the swap, so finishing the "
-                          f"`{self._progress.command}` would discard its changes and issue its "
-                          f"tokens again. {START_OVER_ADVICE}")
+            raise MustStartOver("the new cell has run since the swap, so finishing the "
+                                f"`{self._progress.command}` would discard its changes and issue "
+                                "its tokens again")
 
     def copy(self) -> None:
         self.refuse_if_new_cell_has_run(asks_all=True)
@@ -291,8 +275,7 @@ class Restore(Maintenance):
             return
         stage = self.volumes[self._progress.stage]
         if not stage.has_generated():
-            raise Failure(f"the new cell's files are gone from {stage.pod}. Run `kubectl holdfast "
-                          "abort`, and then start over")
+            raise CannotFinish(f"the new cell's files are gone from {stage.pod}")
         if volume is stage:
             return volume.copy_own(files)
         with tempfile.TemporaryFile() as archive:
@@ -306,16 +289,14 @@ class Restore(Maintenance):
         self._require_maintenance()
         for volume in self.volumes:
             if not self.on(volume, "respond", volume.is_idle):
-                raise Failure(f"{volume.pod} has started a daemon meanwhile. "
-                              + advice_on_starting_over(self._progress))
+                raise Failure(f"{volume.pod} has started a daemon meanwhile")
 
     # -- swapping ----------------------------------------------------------------------------------
 
     def swap(self) -> None:
         self._enter(COPYING)
         for volume in self.volumes:
-            self.on(volume, "have only the new files", lambda: self._swap(volume),
-                    "`kubectl holdfast abort` goes back to the old cell.")
+            self.on(volume, "have only the new files", lambda: self._swap(volume))
         self._require_maintenance()
         self._enter(STARTING)
 
@@ -374,8 +355,7 @@ class Restore(Maintenance):
                                    for index in range(SIZE)))
         cell = self._deployment.cell.leaders_view().cell
         if cell != self._progress.cell:
-            raise Failure(f"the pods run cell {cell} instead of {self._progress.cell}. "
-                          + START_OVER_ADVICE)
+            raise MustStartOver(f"the pods run cell {cell} instead of {self._progress.cell}")
 
     def _check_pods(self) -> None:
         self._restart_stuck_pods()

@@ -11,6 +11,7 @@ from ..console import Failure, print_table, say
 from ..deployment import Deployment
 from ..journal import INSTALL, RESTORE
 from ..lease import LEASE, holder_of
+from ..outlook import Outlook
 from ..tls import describe_rules_off
 
 NO_IDS_WARNING = (
@@ -18,10 +19,10 @@ NO_IDS_WARNING = (
     f"cell. Run `kubectl create configmap {IDS} --from-literal=ID_OF_POD_0=1`")
 
 
-def show(deployment: Deployment) -> None:
+def show(deployment: Deployment, outlook: Outlook) -> None:
     cluster = deployment.cluster
     deployment.journal.load()
-    problems = list(unfinished_commands(deployment))
+    problems = list(unfinished_commands(deployment, outlook))
     stateful_set = cluster.stateful_set()
     if stateful_set is None:
         print_problems(problems)
@@ -40,7 +41,7 @@ def show(deployment: Deployment) -> None:
     print_table([("POD", "STATE", "NODE", "VOTES", "ROLE", "ADDRESS"),
                  *rows(replicas, pods, members)])
 
-    if best and best.leader and voters != replicas:
+    if best and best.leader and voters != replicas and not deployment.journal.progress():
         problems.append(f"the StatefulSet has {replicas} replicas, but the cell has {voters} "
                         "voters. Use `kubectl holdfast scale`, or `replace` for a single pod")
     if len(cells := {view.cell for view in views.values()} - {""}) > 1:
@@ -83,13 +84,13 @@ def rows(replicas: int, pods: dict[int, Pod], members: list[Node]) -> Iterator[t
     yield from (("-", "-", *columns(node)) for node in members if node.pod is None)
 
 
-def unfinished_commands(deployment: Deployment) -> Iterator[str]:
+def unfinished_commands(deployment: Deployment, outlook: Outlook) -> Iterator[str]:
     with contextlib.suppress(Failure):  # a user who only watches may not be allowed to read it
         if lease := deployment.kubectl.get("configmap", LEASE):
             yield f"{holder_of(lease)} is running, or was killed"
     for key in deployment.journal.keys():
         if key == RESTORE and (progress := deployment.journal.progress()):
-            yield deployment.describe_unfinished(progress)
+            yield outlook.describe(progress)
         else:
             what = "`install`" if key == INSTALL else f"a `scale` or `replace` of {key}"
             yield f"{what} is unfinished. Run the same command again"
@@ -97,12 +98,12 @@ def unfinished_commands(deployment: Deployment) -> Iterator[str]:
 
 def pod_problems(deployment: Deployment, replicas: int, pods: dict[int, Pod],
                  views: dict[int, View]) -> Iterator[str]:
-    has_leader = any(view.leader for view in views.values())
+    can_replace = any(view.leader for view in views.values()) and not deployment.journal.progress()
     for index in range(replicas):
         own = views[index].own if index in views else None
         if own and own.is_empty:
             advice = f". If it lost its volume, run `kubectl holdfast replace {pod_name(index)}`"
-            yield f"{pod_name(index)} has no data" + (advice if has_leader else "")
+            yield f"{pod_name(index)} has no data" + (advice if can_replace else "")
         elif index not in pods or not pods[index].is_ready:
             yield deployment.cluster.describe(index, pods.get(index))
 
@@ -129,7 +130,7 @@ def member_problems(view: View, replicas: int, ids: Ids) -> Iterator[str]:
 def rule_problems(deployment: Deployment, view: View) -> Iterator[str]:
     try:
         if not deployment.cell.enforces_rules(view):
-            yield f"the cell has TLS, but its access rules are off, {describe_rules_off(deployment)}"
+            yield f"the cell has TLS, but access rules are off, {describe_rules_off(deployment)}"
     except Failure as failure:
         yield f"can't tell whether access rules are on: {failure}"
 

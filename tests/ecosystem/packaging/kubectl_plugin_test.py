@@ -145,8 +145,8 @@ def uses_a_lock_first(operator):
 def test_the_run_that_bootstraps_enables_the_rules_despite_an_early_client(operator):
     operator.kubectl.before = uses_a_lock_first(operator)
     # The first `acl enable --force` has no effect, and yet exits with 0.
-    with operator.wrapped_kubectl('if [[ $* == *"acl enable"* ]] && mkdir dropped 2>/dev/null; then '
-                                  'set -- "${@:1:$#-2}" disable; fi; exec plain "$@"'):
+    with operator.wrapped_kubectl('if [[ $* == *"acl enable"* ]] && mkdir dropped 2>/dev/null; '
+                                  'then set -- "${@:1:$#-2}" disable; fi; exec plain "$@"'):
         assert "hasn't taken effect" in operator.plugin("install")
     assert "report" in operator.lockctl("history job")
     assert reads_a_key(operator, "report") == 77

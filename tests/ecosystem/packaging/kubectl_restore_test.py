@@ -359,7 +359,7 @@ def test_longest_ttl_must_cover_keys_and_lock_delays_with_and_without_a_leader(o
 
     def check_refusal(output):
         assert "--longest-ttl 660s" in output.splitlines()[-1]
-        assert f"  lease {delayed['lease']} (" in output and f"  lease {locked['lease']} (" in output
+        assert all(f"  lease {each['lease']} (" in output for each in (delayed, locked))
         assert f"lease {idle['lease']} (" not in output
 
     check_refusal(operator.changes_nothing(RESTORE + " --yes", status=1))
