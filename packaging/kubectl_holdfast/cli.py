@@ -89,7 +89,7 @@ def add_options(parser: argparse.ArgumentParser, command: str | None) -> None:
                  "new cell starts that long after the last old daemon has stopped")
         add("--holders-stopped", action="store_true",
             help="for restore and recover: continue although the old cell's data shows holders "
-                 "that can outlast --longest-ttl, because you have stopped them")
+                 "that need a longer --longest-ttl, because you have stopped them")
     if command in (None, "install"):
         add("--no-tls", action="store_true",
             help="for install: turn TLS off in the manifest, so that anyone who reaches the pods "

@@ -50,7 +50,7 @@ def require_covered(holders: Iterable[Holder], longest_ttl_s: float) -> None:
                     key=lambda each: (-each.wait_ms, each.lease))
     if not longer:
         return
-    say("These holders of locks or keys can outlast --longest-ttl"
+    say("These holders of locks or keys need a longer --longest-ttl"
         + (", and there may be more:" if len(longer) >= MOST_LISTED else ":"))
     for holder in longer[:MOST_LISTED]:
         say(f"  {holder}")
