@@ -163,7 +163,7 @@ def test_a_cell_that_is_rebuilt_without_a_backup_issues_greater_tokens(tmp_path,
             hosts.run("lockctl snapshot save cell.hf")
         else:
             hosts.run(SAVE_EMPTY, "lock1")
-            hosts.run("ssh root@lock1 cat cell.hf >cell.hf")
+            hosts.run("ssh root@lock1 cat 'empty-*.hf' >cell.hf")
         hosts.run(IDS + RESTORE)
         await_health(hosts)
         hosts.run(SECURE)

@@ -166,6 +166,7 @@ def test_a_compressed_backup_is_restored(machines):
     machines.type("lockctl key put kept value")
     for line in blocks("backup.md", "## Backing up")[0]:
         machines.type(line)
+    machines.type("mv cell-*.hf.gz cell.hf.gz")
     for name in MACHINES[:3]:
         machines.stop(name)
     put_in_place(machines, blocks("backup.md", "### A compressed backup")[0])
