@@ -54,10 +54,11 @@ void set_user_timeout(int fd, int user_timeout_ms) {
   ::setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_timeout_ms, sizeof user_timeout_ms);
 }
 
-int64_t input_age_ms(int fd) {
+std::optional<int64_t> input_age_ms(int fd) {
   tcp_info info{};
   socklen_t size = sizeof info;
-  return ::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_last_data_recv : 0;
+  if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return std::nullopt;
+  return info.tcpi_last_data_recv;
 }
 
 }  // namespace holdfast::rpc

@@ -4,6 +4,7 @@
 #include <kj/exception.h>
 
 #include <cstdint>
+#include <optional>
 
 namespace holdfast::rpc {
 
@@ -17,7 +18,7 @@ void set_patience(int fd, int idle_s, int interval_s, int user_timeout_ms);
 // Changes only the user timeout of a TCP socket.
 void set_user_timeout(int fd, int user_timeout_ms);
 
-// How long ago the kernel last received data on a TCP socket. 0 for any other socket.
-int64_t input_age_ms(int fd);
+// How long ago the kernel last received data on a TCP socket; nullopt for any other socket.
+std::optional<int64_t> input_age_ms(int fd);
 
 }  // namespace holdfast::rpc
