@@ -48,7 +48,11 @@ class Explainer {
     add_claims(lock.second, nullptr, {});
   }
 
+  // Its own forced holds come first: this is how a script that renews the lease learns of them.
   void begin_with_lease(const Lease& lease) {
+    asking_ = lease.row.id;
+    forced_.visit_of(lease.row.id,
+                     [this](const base::ForcedHoldRow& hold) { add_forced(hold, {}); });
     for (const Claim* wait = lease.waits.front(); wait != nullptr;
          wait = ClaimsOfLease::next(wait)) {
       add_those_in_the_way_of(*wait, {});
@@ -176,7 +180,7 @@ class Explainer {
     if (lock.second.lost == nullptr) return;
     uint64_t delay_until_ms = lock.second.delay() == nullptr ? 0 : lock.second.delay()->until_ms;
     forced_.visit_of(lock.first, [&](const base::ForcedHoldRow& hold) {
-      add_forced(hold, parent);
+      if (hold.lease != asking_ || parent.index >= 0) add_forced(hold, parent);
       delay_until_ms = std::max(delay_until_ms, hold.delay_until_ms);
     });
     if (delay_until_ms <= now_ms_) return;
@@ -237,6 +241,7 @@ class Explainer {
   const LeaseTable& leases_;
   const uint64_t now_ms_;  // cell time
   const size_t limit_;
+  base::LeaseId asking_;  // the lease that is explained, if any
   Explanation out_;
   std::vector<const Claim*> seen_;  // at most limit_
   std::deque<Entry> crowd_;

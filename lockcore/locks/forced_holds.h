@@ -35,6 +35,14 @@ class ForcedHolds {
     }
   }
 
+  template <class Visit>
+  void visit_of(base::LeaseId lease, Visit visit) const {
+    for (auto at = by_lease_.lower_bound({lease, {}}); at != by_lease_.end() && at->first == lease;
+         ++at) {
+      visit(entries_.at(at->second).row);
+    }
+  }
+
   void add(Row row);
   Row remove(base::Token token);
 

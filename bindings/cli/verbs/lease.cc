@@ -53,8 +53,24 @@ struct RenewOptions {
   std::optional<uint64_t> while_pid;
 };
 
+// L7: a script relies on all its locks until the deadline, so a renewal must report a lost one.
+// Renewals come more often than once per TTL, so one of them falls into a forced hold's wait.
+void throw_if_forced(Cell& cell, const std::string& lease) {
+  const Why why = cell.why_lease(lease);
+  for (const Blocker& blocker : why.blockers) {
+    if (blocker.kind != "delay" || blocker.lease != why.name) continue;
+    throw Error(Code::lock_lost,
+                "the lease is renewed, but '" + blocker.lock +
+                    "' was taken away by force; stop "
+                    "using it, and release token " +
+                    std::to_string(blocker.token),
+                {{"lock", blocker.lock}});
+  }
+}
+
 void renew_once(Context& context, Cell& cell, const RenewOptions& options) {
   const Deadline deadline = cell.renew_lease(options.lease);
+  if (!options.every) throw_if_forced(cell, options.lease);
   if (context.globals.json) {
     context.out.line(renewed_to_json(options.lease, deadline.unix_ms()));
   } else if (!options.every) {

@@ -27,6 +27,17 @@ def test_the_next_job_starts_when_the_old_one_has_exited(shell, tmp_path):
     assert log.read_text().split() == ["old", "new"]
 
 
+def test_a_script_learns_of_the_loss_when_it_renews_and_keeps_its_other_locks(shell):
+    lease = shell.object("lease", "open", "--ttl", "10m")["lease"]
+    for lock in "tape", "drive":
+        shell.object("acquire", lock, "--lease", lease)
+    token, _ = force(shell, "tape")
+    done = shell.run("lease", "renew", "00" + lease)
+    assert done.returncode == LOST and "'tape'" in done.stderr
+    assert shell.code("release", "tape", "--lease", lease, "--token", token) == LOST
+    assert shell.code("lease", "renew", lease) == shell.code("held", "drive") == 0
+
+
 def test_the_wait_is_explained_and_survives_a_restart_until_now_ends_it(cell, shell):
     lease = shell.object("lease", "open", "--ttl", "10m")["lease"]
     shell.object("acquire", "held", "--lease", lease)
