@@ -49,8 +49,17 @@ void Leftovers::note_crash() {
   std::ranges::copy(find_opaque(members), std::back_inserter(crash_readers_));
 }
 
+bool Leftovers::are_all_daemons(const Processes& processes) const {
+  return job_ == JobEnd::success && policy_.covers_daemons() &&
+         std::ranges::none_of(processes, [this](const ProcessInfo& each) {
+           return each.group == tree_.group().id() || contains(terminated_, each);
+         });
+}
+
 Leftovers::Verdict Leftovers::judge() {
   const Processes members = oldest_first(tree_.running());
+  // This is checked throughout a daemon's life, so skip the costly look at its descriptors.
+  if (are_all_daemons(members)) return {members, {}, {}};
   const Processes readers = readers_.find(
       members, policy_.covers_daemons() ? std::nullopt : std::optional(tree_.group().id()));
   const Processes opaque = find_opaque(members);
@@ -168,6 +177,11 @@ void Leftovers::report_wait(const Processes& awaited) {
   }
   if (waited_ <= kLeftoverPatience || !long_awaited_.empty()) return;
   long_awaited_ = awaited;
+  if (are_all_daemons(awaited)) {
+    return note(context_, "still keeping the lock for the daemons " + named(awaited) +
+                              "; if they are only helpers of a service that has exited, use "
+                              "--end-leftovers all");
+  }
   note(context_,
        fmt::format(
            "the command exited a minute ago; still keeping the lock for {}; to avoid waiting for "
@@ -219,8 +233,9 @@ void Leftovers::report(bool is_unfinished) const {
         "; start a service with systemctl or systemd-run, or keep such processes "
         "with --end-leftovers none, or wait for them with --end-leftovers wait";
     const bool is_by_signal = is_cut_short() || job_ == JobEnd::hangup;
-    note(context_, "ended what the command left running: " + named(ended_) +
-                       (is_by_signal || has_chosen || is_unfinished ? "" : advice));
+    note(context_,
+         "ended what the command left running: " + named(ended_) +
+             (is_by_signal || has_chosen || is_unfinished || policy_.is_service ? "" : advice));
   }
   if (is_unfinished) {
     note(context_,

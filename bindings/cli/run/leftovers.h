@@ -68,6 +68,7 @@ class Leftovers {
     bool has_overdue_opaque = false;
   };
 
+  bool are_all_daemons(const Processes& processes) const;  // which are awaited without a limit
   Verdict judge();
   void report_wait(const Processes& awaited);
   void report_overdue(const Verdict& verdict);

@@ -39,7 +39,7 @@ std::optional<std::string> outlook(Cell& cell, const ReleaseForceArgs& options) 
     return "the lock passes on when its holder has stopped, in about " + format_duration(*wait) +
            " at the latest; if it has stopped already, repeat the command with --now";
   }
-  if (delay.count() == 0) return "the lock passes on now";
+  if (delay.count() == 0) return "the hold no longer blocks others";
   return "the lock passes on after its lock-delay, in about " + format_duration(delay);
 }
 

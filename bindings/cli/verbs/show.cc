@@ -18,7 +18,10 @@ std::string state_of(const LockInfo& lock) {
     uint64_t taken = 0;
     for (const Holder& holder : lock.holders) taken += holder.permits;
     return "a semaphore, " + std::to_string(taken) + " of " + std::to_string(lock.capacity) +
-           " permits held";
+           " permits held" +
+           (lock.delay_remaining.count() == 0
+                ? ""
+                : ", and lost ones reserved for up to " + format_duration(lock.delay_remaining));
   }
   if (!lock.holders.empty()) {
     const bool is_kept = std::ranges::all_of(lock.holders, &Holder::kept);
