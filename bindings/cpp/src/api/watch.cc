@@ -24,10 +24,11 @@ bool is_grant(const Event& event) {
 }
 
 // `lock` was read after the grant. A name can change its kind whenever it is free, so the read says
-// nothing about a hold that has already ended. Such a hold counts if it published a value.
-bool begins_term(const Event& grant, const LockInfo& lock) {
+// little about a hold that has already ended. Such a hold counts if it published a value, or if
+// the name was an election when it was last seen in use.
+bool begins_term(const Event& grant, const LockInfo& lock, bool was_election) {
   const bool is_held = std::ranges::count(lock.holders, grant.lease, &Holder::lease) > 0;
-  return is_held ? lock.kind == "election" : !grant.value.empty();
+  return is_held ? lock.kind == "election" : was_election || !grant.value.empty();
 }
 
 }  // namespace
@@ -102,9 +103,11 @@ void Feed::filter_terms(EventsPage page) {
       const bool is_outage = failure->code == Code::unavailable || failure->code == Code::timeout;
       return is_outage ? self->ask() : self->fail(to_error(*failure));
     }
-    std::erase_if(page.events, [&lock = std::get<LockInfo>(outcome)](const Event& event) {
-      return is_grant(event) && !begins_term(event, lock);
+    const LockInfo& lock = std::get<LockInfo>(outcome);
+    std::erase_if(page.events, [&](const Event& event) {
+      return is_grant(event) && !begins_term(event, lock, self->was_election);
     });
+    if (!lock.holders.empty()) self->was_election = lock.kind == "election";
     self->deliver(page);
   };
   const Ref ref = engine.expect(std::move(on_outcome));

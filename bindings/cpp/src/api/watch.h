@@ -60,6 +60,7 @@ struct Feed : std::enable_shared_from_this<Feed> {
   std::vector<std::weak_ptr<WatchState>> readers;
   std::shared_ptr<client::PageSizer> sizer;  // null: pages are as large as the node allows
   bool is_for_observers = false;             // they get only the grants of an election
+  bool was_election = false;                 // when the name was last seen held
 };
 
 struct WatchState : std::enable_shared_from_this<WatchState> {
