@@ -237,7 +237,7 @@ func (c *cell) ask(ctx, other context.Context, r request) (*answer, error) {
 	select {
 	case c.starts <- struct{}{}:
 	case <-ctx.Done():
-		return nil, c.unreachable(ctx.Err())
+		return nil, c.unanswered(ctx)
 	case <-other.Done():
 		return nil, c.unreachable(other.Err())
 	}
@@ -257,7 +257,7 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 		defer func() { <-c.openings }()
 		return c.race(ctx, ctx, r)
 	case <-ctx.Done():
-		return nil, c.unreachable(ctx.Err())
+		return nil, c.unanswered(ctx)
 	}
 }
 

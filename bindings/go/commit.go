@@ -32,6 +32,9 @@ func (c *Client) commit(ctx context.Context, t Txn) (map[string]uint64, error) {
 	if len(body.Compare)+len(body.Then) == 0 { // the cell would reject it
 		return map[string]uint64{}, nil
 	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	ctx, cancel := c.untilClosed(ctx)
 	defer cancel()
 	got, err := c.sendInPooledSession(ctx, body, t.valueBytes())
@@ -60,7 +63,7 @@ func (c *Client) sendInPooledSession(
 			case turns <- struct{}{}:
 				defer func(turns chan struct{}) { <-turns }(turns)
 			case <-untilSession.Done():
-				return nil, c.cell.unreachable(untilSession.Err())
+				return nil, c.cell.unanswered(untilSession)
 			}
 		}
 		s, err := c.validSession(untilSession)
@@ -95,7 +98,7 @@ func (c *Client) validSession(ctx context.Context) (*Session, error) {
 		}
 		c.discard(s, false)
 	}
-	return nil, ctx.Err()
+	return nil, c.cell.unanswered(ctx)
 }
 
 // commit sends a guarded write.
@@ -111,6 +114,9 @@ func (g *Grant) commit(ctx context.Context, t Txn) (map[string]uint64, error) {
 // caller must call endWrite.
 func (g *Grant) beginWrite(ctx context.Context, t Txn) error {
 	if err := t.check(g.holds); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil && g.Held() {
 		return err
 	}
 	select {
@@ -130,7 +136,10 @@ func (g *Grant) whyNotWritable(ctx context.Context) error {
 	if !g.Held() {
 		return g.whyNotHeld()
 	}
-	return ctx.Err()
+	if ctx.Err() != nil {
+		return g.client.cell.unanswered(ctx)
+	}
+	return nil
 }
 
 func (g *Grant) endWrite() { <-g.session.turn }

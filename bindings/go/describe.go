@@ -48,6 +48,9 @@ func (c *Client) read(ctx context.Context, name string, call func(context.Contex
 	if c.ctx.Err() != nil {
 		return ErrClosed
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	ctx, cancel := c.untilClosed(ctx)
 	defer cancel()
 	err := call(ctx)

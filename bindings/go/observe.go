@@ -153,6 +153,9 @@ func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
 func (c *Client) askAsObserver(
 	ctx context.Context, name string, hasReported bool, r request,
 ) (*answer, error) {
+	if err := ctx.Err(); err != nil { // it expired in the callback or in a pause, not in a request
+		return nil, err
+	}
 	r.needsOrigin, r.cancelsAttempts = true, true
 	// Before the first report, a TLS error suggests misconfiguration. Later it counts as an outage.
 	r.givesUp = !hasReported

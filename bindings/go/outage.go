@@ -129,3 +129,14 @@ func (timeoutError) Temporary() bool { return true }
 
 // unreachable explains an error of this kind, with the last attempt's error as its cause.
 func (c *cell) unreachable(kind error) error { return c.explain(kind, c.lastFailure()) }
+
+// unanswered returns the error of a request whose context is done, whether the request was sent or
+// was waiting for others. An expired deadline matches errRequestTimeout even if no attempt is
+// overdue yet, so a call must first check that its context is live.
+func (c *cell) unanswered(ctx context.Context) error {
+	err := c.unreachable(ctx.Err())
+	if err == context.DeadlineExceeded {
+		return timeoutError{&causedError{kind: err, details: noResponse}}
+	}
+	return err
+}

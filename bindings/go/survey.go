@@ -103,7 +103,7 @@ func (c *cell) confirm(ctx context.Context, id string) error {
 	select {
 	case <-s.done:
 	case <-ctx.Done():
-		return ctx.Err()
+		return c.unanswered(ctx)
 	}
 	err := s.err
 	if err == nil {

@@ -107,7 +107,10 @@ class Cell {
         this._survey = undefined;
         throw unavailable(error);
       }));
-    await abortable(this._survey, signal);
+    await abortable(this._survey, signal).catch((error) => {
+      noteUnanswered(error);
+      throw error;
+    });
     if (this.checkId(id)) throw unavailable(this.checkId(id));
   }
 

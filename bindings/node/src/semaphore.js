@@ -1,7 +1,8 @@
-// A first-come, first-served semaphore for asynchronous tasks.
+// A first-come, first-served semaphore for requests that wait for earlier ones.
 "use strict";
 
 const { onAbort } = require("./abort.js");
+const { noteUnanswered } = require("./errors.js");
 
 /** @typedef {import("./abort.js").Scope} Scope */
 
@@ -30,6 +31,7 @@ class AsyncSemaphore {
       };
       const remove = onAbort(signal, () => {
         this._waiting.delete(admit);
+        noteUnanswered(signal.reason);
         reject(signal.reason);
       });
       this._waiting.add(admit);

@@ -263,3 +263,32 @@ def test_a_large_transaction_and_its_listing_cross_a_link_of_2_mbit_per_second(c
         assert.equal((await slow.commit({ put })).size, 8);
         assert.equal((await slow.list("slow/")).length, 8);
         process.exit(0);""")
+
+
+LEAD_ONCE = """const { lead } = require("holdfast");
+    async function runsAgain(name, work) {
+      let terms = 0;
+      await lead(client, name, "", { ttlMs: 600000 }, (grant) => ++terms > 1 || work(grant))
+        .catch((error) => assert.equal(error.name, "TimeoutError"));
+      return terms > 1;
+    }"""
+
+
+def test_a_timeout_behind_an_earlier_write_is_an_outage_for_lead(check):
+    check(LEAD_ONCE + """
+        hook = (path, proceed) => path.endsWith("/txn") || proceed();
+        assert(await runsAgain("queued", (grant) => {
+          keys(grant).put("queued/first", "").catch(() => {});
+          return keys(grant).put("queued/second", "", { signal: AbortSignal.timeout(50) });
+        }));""")
+
+
+def test_a_signal_that_had_already_timed_out_is_not_an_outage_for_lead(check):
+    check(LEAD_ONCE + """
+        const signal = AbortSignal.timeout(1);
+        while (!signal.aborted) await sleep(1);
+        for (const work of [() => store.get("late", { signal }),
+          () => store.put("late", "", { signal }), () => client.lock("late/lock", { signal }),
+          (grant) => keys(grant).put("late", "", { signal })]) {
+          assert(!await runsAgain("late", work), `${work}`);
+        }""")

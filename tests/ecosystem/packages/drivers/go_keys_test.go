@@ -294,3 +294,72 @@ func TestKeysRequestNoSecondCopyOfAPageThatIsArriving(t *testing.T) {
 		t.Fatalf("%d attempts have overlapped", overlapping.Load())
 	}
 }
+
+// leadOnce returns the failure of the first term's work, and whether Lead then ran the work again.
+func leadOnce(ctx context.Context, c *holdfast.Client, name string,
+	work func(*holdfast.Grant) error) (hasRunAgain bool, failure error) {
+	terms := 0
+	_ = c.Lead(ctx, name, "", func(_ context.Context, g *holdfast.Grant) error {
+		if terms++; terms > 1 {
+			return nil
+		}
+		failure = work(g)
+		return failure
+	}, holdfast.WithTTL(10*time.Minute))
+	return terms > 1, failure
+}
+
+func TestKeysTimeOutAsARequestWhileTheyWaitForEarlierWrites(t *testing.T) {
+	large := strings.Repeat("v", 20<<10)
+	for _, each := range []struct {
+		name                         string
+		earlier                      int
+		areEarlierGuarded, isGuarded bool
+	}{{"turn", 1, true, true}, {"guarded", 4, false, true}, {"unguarded", 4, false, false}} {
+		each := each
+		t.Run(each.name, func(t *testing.T) {
+			ctx, stalled := begin(t), make(chan struct{}, 100)
+			stall, resume := context.WithCancel(ctx)
+			defer resume()
+			c := connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
+				if strings.HasSuffix(r.URL.Path, "/txn") {
+					stalled <- struct{}{}
+					<-stall.Done()
+					return
+				}
+				forward(w, r, node)
+			}))
+			hasRunAgain, failure := leadOnce(ctx, c, t.Name(), func(g *holdfast.Grant) error {
+				defer resume()
+				keys := map[bool]*holdfast.Keys{false: c.Keys(), true: g.Keys()}
+				for i := 0; i < each.earlier; i++ {
+					go keys[each.areEarlierGuarded].Put(stall, t.Name(), large)
+					<-stalled
+				}
+				brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+				defer cancel()
+				return errorOf(keys[each.isGuarded].Put(brief, t.Name(), large))
+			})
+			if !hasRunAgain || !errors.Is(failure, context.DeadlineExceeded) {
+				t.Error(hasRunAgain, failure)
+			}
+		})
+	}
+}
+
+func TestKeysDoNotReportAnOutageForAContextThatHadAlreadyExpired(t *testing.T) {
+	ctx, c, key := begin(t), connect(t, node), t.Name()
+	expired, cancel := context.WithTimeout(ctx, 0)
+	defer cancel()
+	for i, work := range []func(*holdfast.Grant) error{
+		func(*holdfast.Grant) error { return errorOf(c.Keys().Get(expired, key)) },
+		func(*holdfast.Grant) error { return errorOf(c.Keys().Put(expired, key, "")) },
+		func(g *holdfast.Grant) error { return errorOf(g.Keys().Put(expired, key, "")) },
+		func(*holdfast.Grant) error { return errorOf(c.Leader(expired, key)) },
+	} {
+		hasRunAgain, failure := leadOnce(ctx, c, key, work)
+		if hasRunAgain || failure != context.DeadlineExceeded {
+			t.Errorf("call %d: %v, %v", i, hasRunAgain, failure)
+		}
+	}
+}
