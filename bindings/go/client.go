@@ -310,9 +310,12 @@ func (c *Client) takeHeld(s *Session) bool {
 }
 
 // discard closes a session in the background. mayHold means that an acquire's outcome is unknown.
-func (c *Client) discard(s *Session, mayHold bool) {
+// The returned channel is closed when the deletion has finished.
+func (c *Client) discard(s *Session, mayHold bool) <-chan struct{} {
 	s.lease.end(ErrClosed)
+	finished := make(chan struct{})
 	go func() {
+		defer close(finished)
 		defer c.pending.Done()
 		ctx, cancel := withTimeout(c.cell.ctx, s.lease.ttl) // by then the lease has expired
 		defer cancel()
@@ -323,4 +326,5 @@ func (c *Client) discard(s *Session, mayHold bool) {
 		}
 		_ = s.delete(ctx)
 	}()
+	return finished
 }

@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// How long Release waits for the session's deletion after a forced release.
+const forcedCloseWithin = time.Second
+
 // Grant is a held lock, or several that were acquired together. It is safe for concurrent use.
 type Grant struct {
 	client  *Client
@@ -110,7 +113,7 @@ func (g *Grant) giveBack() error {
 		return s.lease.err()
 	}
 	if lost != nil {
-		c.discard(s, false)
+		g.discardAfter(lost)
 		return lost
 	}
 	err := g.sendRelease()
@@ -142,7 +145,7 @@ func (g *Grant) sendRelease() error {
 		c.keepIdle(s, longestIdle)
 		return nil
 	}
-	c.discard(s, false)
+	g.discardAfter(err)
 	_, isRefused := err.(*Error)
 	switch {
 	case hasCode(err, "notHeld"):
@@ -152,4 +155,18 @@ func (g *Grant) sendRelease() error {
 	}
 	// The work finished under the lock, so a lease deadline that passes now is not a loss.
 	return c.cell.unreachable(ErrUnavailable)
+}
+
+// discardAfter closes the session after a loss or a failed release. After a forced release it waits
+// briefly, because the next holder waits for the close, and the program may be about to exit.
+func (g *Grant) discardAfter(err error) {
+	finished := g.client.discard(g.session, false)
+	if errors.Is(err, errForced) || hasCode(err, "notHeld") {
+		limit := newTimer(forcedCloseWithin)
+		defer limit.Stop()
+		select {
+		case <-finished:
+		case <-limit.C:
+		}
+	}
 }

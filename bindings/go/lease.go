@@ -13,6 +13,7 @@ import (
 var (
 	errDeadline = errors.New("the lease was not renewed before the deadline")
 	errMaxHold  = errors.New("it reached its maximum hold time")
+	errForced   = errors.New("taken away by a forced release")
 )
 
 // terms are the parameters of a lease. A session is reused only for a lock with the same terms.
@@ -311,7 +312,7 @@ func (l *lease) dropMissing(known []uint64, got *answer) {
 		}
 		delete(l.tokens, token)
 		if l.forOneHold {
-			cause := fmt.Errorf("token %d was taken away by a forced release", token)
+			cause := fmt.Errorf("token %d was %w", token, errForced)
 			l.endLocked(because(ErrLost, cause))
 		}
 	}

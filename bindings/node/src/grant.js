@@ -7,6 +7,9 @@ const { now } = require("./clock.js");
 const { makeDisposable } = require("./dispose.js");
 const { HoldfastError, hasCode, lost, nameLoss } = require("./errors.js");
 
+// How long release() waits for the session's deletion after a forced release.
+const FORCED_CLOSE_WITHIN_MS = 1000;
+
 const releaseReason = () =>
   new HoldfastError({ code: "released", message: "the lock was released" });
 
@@ -63,7 +66,7 @@ class Grant {
     const session = this._session;
     const { cell } = session.lease;
     if (!this.held) {
-      this._pool.discard(session);
+      await this._discard(session.lease.wasForced);
       throw this.signal.reason;
     }
     this._unlink();
@@ -71,9 +74,9 @@ class Grant {
     session.lease.endsAt = Infinity; // the session's next grant must not inherit the time limit
     // Set _released before aborting the signal, because a listener may call release().
     const released = scoped([], (signal) => this._send(signal), cell.within(CLOSE_WITHIN_MS))
-      .catch((error) => {
-        const { timedOut } = session.lease;
-        this._pool.discard(session);
+      .catch(async (error) => {
+        const { timedOut, wasForced } = session.lease;
+        await this._discard(wasForced || hasCode(error, "notHeld"));
         // The work finished under the lock, so a lease deadline that passes now is not a loss.
         if (timedOut || hasCode(error.cause, "closed")) throw cell.router.unavailable();
         const outcome = hasCode(error, "notHeld") ? lost(error) : error;
@@ -84,6 +87,18 @@ class Grant {
     this._isReleased = true;
     if (this._controller) this._controller.abort(releaseReason());
     await released;
+  }
+
+  /**
+   * Closes the session after a loss or a failed release. After a forced release it waits briefly,
+   * because the next holder waits for the close, and the program may be about to exit.
+   * @param {boolean} wasForced
+   */
+  async _discard(wasForced) {
+    const deletion = this._pool.discard(this._session);
+    if (!wasForced) return;
+    const limit = { ms: FORCED_CLOSE_WITHIN_MS, error: () => null };
+    await scoped([], (signal) => abortable(deletion, signal), limit).catch(() => {});
   }
 
   /** Creates the signal's controller on first use, because it and its abort reason are costly. */

@@ -113,6 +113,8 @@ class Lease {
     this.signal = new Scope();
     /** True if the lease ended because no renewal succeeded before its deadline. */
     this.timedOut = false;
+    /** True if the lease ended because of a forced release. */
+    this.wasForced = false;
     this._forOneHold = forOneHold;
     /** The send time of the request that last extended the lease. */
     this.sent = -Infinity;
@@ -229,6 +231,7 @@ class Lease {
     const listed = new Set(holds.map((hold) => hold.token));
     for (const token of known) {
       if (!listed.has(token) && this.tokens.delete(token) && this._forOneHold) {
+        this.wasForced = true;
         this.end(lost(new Error(`token ${token} was taken away by a forced release`)));
       }
     }

@@ -8,6 +8,8 @@ import java.util.stream.Collectors;
 
 /** A held lock, or several locks that were acquired together. It is thread-safe. */
 public final class Grant implements AutoCloseable {
+  private static final long FORCED_CLOSE_WITHIN_MS = 1000;
+
   private final Pool pool;
   private final Session session;
   private final Lease lease;
@@ -17,6 +19,7 @@ public final class Grant implements AutoCloseable {
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
   private final Runnable unlink;
   private volatile CompletableFuture<Void> released;
+  private volatile boolean wasLostBeforeRelease;
   private volatile boolean isShuttingDown;
 
   /** Runs on the loop when the lock is lost, so it must not block. */
@@ -155,7 +158,7 @@ public final class Grant implements AutoCloseable {
   }
 
   private void onLoss() {
-    if (released != null && !released.isDone()) {
+    if (released != null && !released.isDone() && !wasLostBeforeRelease) {
       return; // the release began before the loss, and reports the outcome
     }
     var loss = whyNotHeld();
@@ -187,6 +190,13 @@ public final class Grant implements AutoCloseable {
           outcome.completeExceptionally(error);
         }
       });
+    } else if (released == null && lease.wasForced) {
+      var loss = whyNotHeld();
+      var outcome = new CompletableFuture<Void>();
+      wasLostBeforeRelease = true;
+      released = outcome;
+      Loop.start(this::discardForced)
+          .whenComplete((done, error) -> outcome.completeExceptionally(loss));
     } else if (released == null) {
       released = CompletableFuture.failedFuture(whyNotHeld());
       Loop.MAIN.execute(() -> pool.discard(session));
@@ -202,6 +212,7 @@ public final class Grant implements AutoCloseable {
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(this::send)
         .exceptionallyCompose(error -> {
           Throwable why = Loop.unwrap(error);
+          boolean wasForced = lease.wasForced || HoldfastException.hasCode(why, "notHeld");
           // The work finished under the lock, so a lease deadline that passes now is not a loss.
           if (lease.hasTimedOut() || HoldfastException.hasCode(why.getCause(), "closed")) {
             why = cell.router.unavailable();
@@ -211,9 +222,22 @@ public final class Grant implements AutoCloseable {
             why = newLoss(why.getCause());
           }
           logIfLost(why);
+          var failed = CompletableFuture.<Void>failedFuture(why);
+          if (wasForced) {
+            return discardForced().thenCompose(done -> failed);
+          }
           pool.discard(session);
-          return CompletableFuture.failedFuture(why);
+          return failed;
         });
+  }
+
+  /**
+   * Closes the session after a forced release. The future waits briefly, because the next holder
+   * waits for the close, and the program may be about to exit.
+   */
+  private CompletableFuture<Void> discardForced() {
+    return lease.cell.within(FORCED_CLOSE_WITHIN_MS, lease.cell.scope)
+        .run(scope -> scope.bound(pool.discard(session))).handle((deleted, error) -> null);
   }
 
   private CompletableFuture<Void> send(Scope scope) {

@@ -63,6 +63,7 @@ final class Lease {
   Renewal renewal;
 
   volatile Throwable failure; // the last renewal error since the lease was extended
+  volatile boolean wasForced; // the lease ended because of a forced release
 
   private final boolean forOneHold;
   private final AtomicReference<Validity> validity =
@@ -246,6 +247,7 @@ final class Lease {
     answer.objects("holds").forEach(hold -> missing.remove(hold.text("token")));
     for (String token : missing) {
       if (tokens.remove(token) && forOneHold) {
+        wasForced = true;
         scope.end(new LockLostException(
             new IOException("token " + token + " was taken away by a forced release")));
       }
