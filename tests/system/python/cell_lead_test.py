@@ -181,10 +181,22 @@ def test_a_task_group_may_fail_after_a_loss(aio_lead, cell, name):
     assert len(tokens) == 2
 
 
+def caused(error, cause):
+    error.__cause__ = cause
+    return error
+
+
+def circular():
+    error = RuntimeError("circular")
+    return caused(error, ExceptionGroup("circular", [error]))
+
+
 OUTAGES = [holdfast.Unavailable("planted"), holdfast.Timeout("planted"),
-           ExceptionGroup("planted", [holdfast.Unavailable(), holdfast.Timeout()])]
+           caused(RuntimeError(), ExceptionGroup("planted", [
+               holdfast.Unavailable(), caused(OSError(), holdfast.Timeout())]))]
 OTHER_FAILURES = [ConnectionError(), TimeoutError(), holdfast.LockTimeout(), holdfast.Conflict(),
-                  ExceptionGroup("mixed", [holdfast.Unavailable(), OSError()])]
+                  ExceptionGroup("mixed", [holdfast.Unavailable(), OSError()]),
+                  caused(holdfast.LockLost(), holdfast.Unavailable()), circular()]
 
 
 @pytest.fixture(name="lead", params=["threads", "asyncio"])
@@ -220,6 +232,57 @@ def test_other_failures_end_lead(lead, failure):
         raise failure
     with pytest.raises(type(failure)):
         lead(work)
+
+
+@pytest.mark.parametrize("call", [
+    lambda cell: cell.get("key"), lambda cell: cell.put("key", b""), holdfast.Cell.session,
+    holdfast.Cell.watch, lambda cell: cell.lock("lock").acquire(),
+    lambda cell: cell.lead("inner", b"", never)],
+    ids=["get", "put", "session", "watch", "acquire", "lead"])
+def test_the_error_of_another_closed_cell_ends_lead(cell, unreachable, name, call):
+    unreachable.close()
+    calls = [call, never]
+    with pytest.raises(holdfast.Error, match="closed"):
+        cell.lead(name, b"", lambda *_: calls.pop(0)(unreachable))
+
+
+async def within_timeout(call):
+    async with asyncio.timeout(0.05):
+        await call
+
+
+LIMITS = pytest.mark.parametrize(
+    "limit", [within_timeout, lambda call: asyncio.wait_for(call, 0.05)],
+    ids=["timeout", "wait_for"])
+
+
+@LIMITS
+def test_an_asyncio_timeout_of_a_request_is_an_outage(aio_lead, unreachable, limit):
+    tokens = []
+
+    async def work(grant):
+        tokens.append(grant.token)
+        if len(tokens) == 1:
+            await limit(aio.Cell(unreachable).put("key", b""))
+    aio_lead(work)
+    assert len(tokens) == 2
+
+
+@LIMITS
+def test_an_asyncio_timeout_of_a_wait_for_a_lock_ends_lead(aio_lead, cell, other, name, limit):
+    locks = [aio.Cell(cell).lock(name + "/held")]
+    with other.lock(name + "/held"), pytest.raises(TimeoutError):
+        aio_lead(lambda _: limit(locks.pop().acquire()))
+
+
+def test_a_request_that_the_work_cancels_is_not_an_outage(aio_lead, unreachable):
+    cells = [aio.Cell(unreachable)]
+
+    async def work(_):
+        asyncio.get_running_loop().call_soon(asyncio.current_task().cancel)
+        await cells.pop().get("key")
+    with pytest.raises(asyncio.CancelledError):
+        aio_lead(work)
 
 
 def test_an_outage_that_fails_the_cleanup_of_a_shutdown_is_raised(lead):

@@ -13,7 +13,7 @@ from typing import Any, Concatenate, Generic, NoReturn, TypeVar
 
 from holdfast._aio.callbacks import tell_untold
 from holdfast._runtime.bell import Waiters, keys
-from holdfast._runtime.steps import P, Steps, T, Wait
+from holdfast._runtime.steps import P, RequestWait, Steps, T, Wait, mark_interrupted_request
 
 Inner = TypeVar("Inner")
 
@@ -38,6 +38,8 @@ async def drive(steps: Steps[T]) -> T:
         try:
             await _until(wait)
         except BaseException as error:
+            if isinstance(error, asyncio.CancelledError) and isinstance(wait, RequestWait):
+                mark_interrupted_request(error)  # for lead(), in case a timeout is the cause
             raised = error
 
 

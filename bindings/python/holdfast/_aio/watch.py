@@ -9,7 +9,7 @@ import holdfast
 from holdfast._aio.steps import Done, Facade, drive
 from holdfast._runtime.durations import Duration
 from holdfast._runtime.errors import InvalidArgument, failures_about
-from holdfast._runtime.steps import Steps, Wait, steps_of
+from holdfast._runtime.steps import RequestWait, Steps, steps_of
 from holdfast._runtime.values import Event, Leader, leader
 
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ class _Stream(Facade[Source | None]):
     def _begun(self) -> Steps[Source | None]:
         """Waits for the stream to start. Returns None if it was closed before that."""
         with failures_about():
-            yield Wait(self._beginning)
+            yield RequestWait(self._beginning)
             if self._inner is None and (native := self._beginning.result()) is not None:
                 self._inner = self._make(native)
         return self._inner

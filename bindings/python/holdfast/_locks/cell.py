@@ -230,9 +230,10 @@ class Cell(Connection):
         returns after a shutdown, or when the work has returned without a loss.
 
         The work's exception is raised if the cell confirms the resignation. Otherwise it is logged,
-        and counts as a loss. So do Unavailable and Timeout, except during a shutdown. SystemExit
-        and KeyboardInterrupt always resign and propagate. Closing this Cell shuts lead() down too,
-        but it then raises Unavailable.
+        and counts as a loss. So do Unavailable and Timeout, also as the __cause__ of another
+        exception, except during a shutdown or from a closed Cell. SystemExit and KeyboardInterrupt
+        always resign and propagate. Closing this Cell shuts lead() down too, but it then raises
+        Unavailable.
 
         It logs a warning if it ends for any reason other than a shutdown or a closed Cell, and if
         the work hasn't returned `ttl` after a loss.

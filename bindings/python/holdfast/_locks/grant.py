@@ -21,6 +21,7 @@ from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about, w
 from holdfast._runtime.events import Loss
 from holdfast._runtime.steps import (
     Steps,
+    Wait,
     answer,
     blocking,
     confirmed,
@@ -198,7 +199,7 @@ class Grant(Claim):
         if self.held:
             return True
         with failures_about(self._lock, self._native.token):
-            return (yield from answer(self._native.wait_held(limit_ns)))
+            return (yield from answer(self._native.wait_held(limit_ns), Wait))
 
     def _outlast_suspension(self) -> Steps[None]:
         """Waits while the session is suspended. Afterwards the grant is held, released or lost."""
@@ -228,7 +229,7 @@ class Grant(Claim):
 
         def steps() -> Steps[bool]:
             if (outcome := self._unknown_outcome()) is not None:
-                yield from answer(outcome)
+                yield from answer(outcome, Wait)
             self._conversion = attempt
             return bool((yield from attempt.ask(
                 lambda request: self._native.convert(request, mode, limit, agent.waiter),

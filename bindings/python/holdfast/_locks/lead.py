@@ -17,9 +17,17 @@ from holdfast._locks.terms import Term, Terms
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.connection import Connection
 from holdfast._runtime.durations import Deadline, Duration, in_seconds, milliseconds, wait_ns
-from holdfast._runtime.errors import Error, LeaseLost, NotHeld, Timeout, Unavailable, failures_about
+from holdfast._runtime.errors import (
+    Error,
+    LeaseLost,
+    NotHeld,
+    Timeout,
+    Unavailable,
+    closure,
+    failures_about,
+)
 from holdfast._runtime.keys import as_bytes, as_text
-from holdfast._runtime.steps import Steps, T, Wait, run, sleep
+from holdfast._runtime.steps import Steps, T, Wait, has_interrupted_request, run, sleep
 
 # The stop event is polled, because a signal handler's set() can deadlock with wait(). The grant is
 # polled, because Grant.lost needs a thread.
@@ -178,7 +186,7 @@ class Candidate:
         deadline = Deadline(_PAUSE_S)
         while not self.is_stopped() and (left := deadline.left):
             if self.is_closed():
-                raise Unavailable("the connection to the cell was closed", lock=self._name)
+                raise closure("the connection to the cell was closed", self._name)
             yield from sleep(min(left, _POLL_S))
 
     def warn(self, text: str, failure: BaseException | None = None) -> None:
@@ -221,11 +229,26 @@ class Candidate:
                     yield Wait(wait.pending, wait_ns(_POLL_S))
 
 
-def _is_outage(failure: BaseException) -> bool:
-    """Whether the work failed only because the cell didn't respond. A TaskGroup raises a group."""
-    if isinstance(failure, BaseExceptionGroup):
-        return all(map(_is_outage, failure.exceptions))
-    return isinstance(failure, Unavailable | Timeout)
+def _is_outage(failure: BaseException | None, wrappers: frozenset[int] = frozenset()) -> bool:
+    """Whether the work failed only because the cell didn't respond.
+
+    Holdfast's outermost error in the chain of causes decides. `wrappers` has the id() of each
+    exception that led here, because the chain may be circular.
+    """
+    while failure is not None and id(failure) not in wrappers:
+        wrappers |= {id(failure)}
+        if isinstance(failure, BaseExceptionGroup):  # as a TaskGroup raises
+            return all(_is_outage(each, wrappers) for each in failure.exceptions)
+        if isinstance(failure, Unavailable):
+            return not failure._is_closure
+        if isinstance(failure, Error):
+            return isinstance(failure, Timeout)
+        # asyncio.timeout() and wait_for() raise this while they handle their cancellation. In
+        # Python 3.11.2, timeout() sets no __cause__.
+        if isinstance(failure, TimeoutError) and has_interrupted_request(failure.__context__):
+            return True
+        failure = failure.__cause__
+    return False
 
 
 def _is_shutdown(error: BaseException) -> bool:

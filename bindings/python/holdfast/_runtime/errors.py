@@ -118,6 +118,7 @@ class Unavailable(Error, ConnectionError):
     """No majority or no leader answered in time. What became of a change is unknown."""
 
     code = "unavailable"
+    _is_closure = False  # the program has closed the Cell, so this is not an outage
 
 
 class Timeout(Error, TimeoutError):
@@ -158,6 +159,13 @@ def with_cause(message: str, cause: str) -> str:
     return f"{message}: {cause}" if cause else message
 
 
+def closure(message: str, lock: str | None, token: int | None = None) -> Unavailable:
+    """The error of a call that failed because its Cell was closed."""
+    error = Unavailable(message, lock=lock, token=token)
+    error._is_closure = True
+    return error
+
+
 def from_native(failure: _holdfast.FailureArgs, lock: str | None = None,
                 token: int | None = None) -> Error:
     """The exception for what the extension module tells of a failure."""
@@ -165,8 +173,8 @@ def from_native(failure: _holdfast.FailureArgs, lock: str | None = None,
     if lock is None:
         lock = next((value for name, value in detail if name == "lock"), None)
     facts = dict(detail)
-    if kind == "Cancelled" and "connection" in facts:
-        kind, code = "Unavailable", "unavailable"  # nobody called cancel(): it was closed
+    if kind == "Cancelled" and "connection" in facts:  # nobody called cancel()
+        return closure(message, lock, token)
     error: Error = globals()[kind](message, code=code, lock=lock, token=token)
     if isinstance(error, Deadlock):
         error.cycle = _cycle(detail)

@@ -38,13 +38,27 @@ class Wait(NamedTuple):
     timeout_ns: int | None = None
 
 
+class RequestWait(Wait):
+    """A Wait for a response that a healthy cell sends at once, unlike a wait for a lock."""
+
+    __slots__ = ()
+
+
 Steps = Generator[Wait, None, T]
 
 
-def answer(pending: Pending[T]) -> Steps[T]:
+def mark_interrupted_request(cancellation: BaseException) -> None:
+    vars(cancellation)["_holdfast_interrupted_request"] = True
+
+
+def has_interrupted_request(cancellation: BaseException | None) -> bool:
+    return hasattr(cancellation, "_holdfast_interrupted_request")
+
+
+def answer(pending: Pending[T], wait: type[Wait] = RequestWait) -> Steps[T]:
     """Waits for the result and returns it. The result is discarded if the wait is interrupted."""
     try:
-        yield Wait(pending)
+        yield wait(pending)
         return pending.result()
     except BaseException:
         pending.drop()
@@ -54,7 +68,7 @@ def answer(pending: Pending[T]) -> Steps[T]:
 def confirmed(pending: Pending[T]) -> Steps[T]:
     """Waits for a release or a close. If interrupted, it waits a limited time before raising."""
     try:
-        yield Wait(pending)
+        yield RequestWait(pending)
     except BaseException as raised:
         yield from cleanup(pending, raised)
         raise
