@@ -269,15 +269,16 @@ async def test_a_cancelled_close_does_not_resign(lead, work, connection, local, 
 
 
 @in_loop
-async def test_work_may_close_its_own_client(lead, connection, local, name):
+async def test_work_that_closes_its_own_client_is_not_cancelled(lead, connection, local, name):
     async def work(grant):
         await connection.close()
         assert grant.should_stop and grant.held
-        await asyncio.Event().wait()
+        await asyncio.sleep(SEVERAL_POLLS_S)
+        await connection.put(name, b"checkpoint", guard=grant)
     with pytest.raises(holdfast.Unavailable, match="closed"):
         await lead(work)
     with holdfast.connect(local.endpoints) as cell:
-        assert not cell.describe(name).holders
+        assert cell.get(name).value == b"checkpoint" and not cell.describe(name).holders
 
 
 @in_loop

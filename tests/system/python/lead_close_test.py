@@ -12,7 +12,7 @@ from cell import wait_for
 
 PATIENCE_S = 60
 LONG_TTL = 600  # no expiry replaces a resignation
-LEFT_TO_EXPIRE = "its lease is left to expire"
+LEFT_TO_EXPIRE = "the work has not returned, so its lease is left to expire"
 PRELUDES = pytest.mark.parametrize(
     "prelude", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"])
 

@@ -108,8 +108,8 @@ async def _run_work(term: Term, grant: holdfast.Grant, work: Work,
 
     def cancel_once() -> None:
         nonlocal was_woken
-        # The caller's cancellation was passed on, and the work may be cleaning up.
-        if not was_woken and not is_cancelled():
+        # The work may be cleaning up if it got the caller's cancellation, or has closed the Cell.
+        if not (was_woken or is_cancelled() or term.has_worker_closed_cell):
             worker.cancel()
         was_woken = True
 

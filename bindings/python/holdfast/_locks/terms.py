@@ -25,6 +25,7 @@ class Term:
         self.thread = _holdfast.this_thread()
         self.worker = this_agent().owner  # the thread, greenlet or task that runs the work
         self.wake: Callable[[], None] = lambda: None  # called at a shutdown, from any thread
+        self.has_worker_closed_cell = False
 
     def needs_caller(self, blocks_thread: bool) -> bool:
         """Whether the work can't continue while the caller waits."""
@@ -46,6 +47,8 @@ class Terms:
 
     def wake(self) -> None:
         for term in self._running():
+            if term.worker == this_agent().owner:
+                term.has_worker_closed_cell = True
             term.wake()
 
     def need_caller(self, blocks_thread: bool) -> bool:
@@ -66,8 +69,8 @@ class Terms:
                 abandoned.append(term.election)
             self.discard(term)
         for election in abandoned:
-            lead_warnings.warn(election, "the client was closed before lead() could resign, so its "
-                                         "lease is left to expire")
+            lead_warnings.warn(election, "the client is closed, but the work has not returned, so "
+                                         "its lease is left to expire")
 
     def _running(self) -> list[Term]:
         return [term for term in list(self._terms) if not term.session._foreign]
