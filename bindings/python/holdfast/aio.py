@@ -95,6 +95,10 @@ class Cell(Facade[holdfast.Cell]):
         lead() waits for the work, resigns and returns. Cancelling the calling task is a shutdown
         too, after which lead() raises CancelledError. If the wait for `stop` fails, as with an
         event of another loop, lead() shuts down and raises that error.
+
+        Work that awaits close() itself is not cancelled. The TimeoutError of asyncio.timeout() or
+        wait_for() counts as holdfast.Timeout if it interrupted a request, but not a wait for a
+        lock.
         """
         await lead(self._inner._candidate(name, value, ttl, stop), work, stop)
 
@@ -109,7 +113,7 @@ class Cell(Facade[holdfast.Cell]):
                   sequential: bool = False) -> holdfast.KeyValue:
         """Sets the key, and returns its new state."""
         return await drive(steps_of(holdfast.Cell.put)(
-            self._inner, key, value, lease=lease.lease if isinstance(lease, Session) else lease,
+            self._inner, key, value, lease=lease,
             guard=guard.guard() if isinstance(guard, Grant) else guard, sequential=sequential))
 
     locks = awaited(holdfast.Cell.locks)
@@ -219,6 +223,9 @@ class Session(Facade[holdfast.Session]):
         """Acquires all of these locks, or none of them."""
         grants = await drive(self._inner._acquire_all(locks, timeout, awaiting_agent()))
         return None if grants is None else tuple(facade_of(grant) for grant in grants)
+
+    def _anchor(self) -> None:
+        self._inner._anchor()
 
     renew = awaited(holdfast.Session.renew)
     set_ttl = awaited(holdfast.Session.set_ttl)

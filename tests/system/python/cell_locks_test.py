@@ -149,6 +149,41 @@ print(len(holdfast.connect().locks({name!r})))
     wait_for(lambda: not cell.locks(name), "the locks are free")
 
 
+@pytest.mark.parametrize("package", ["holdfast", "holdfast.aio"])
+def test_an_ephemeral_key_keeps_its_session_until_the_process_ends(python, cell, name, package):
+    process = python(f"""
+import asyncio, gc, inspect, {package}
+async def done(result):
+    return await result if inspect.isawaitable(result) else result
+async def attach():
+    new = lambda: done({package}.connect().session(ttl=600))
+    cell = {package}.connect()
+    await done((await new()).party("{name}/party").join())
+    await done(cell.put("{name}/put", b"", lease=await new()))
+    await done(cell.txn(then=[("put", "{name}/txn", b"", await new())]))
+asyncio.run(attach())
+gc.collect()
+print(len(holdfast.connect().keys({name!r})))
+""")
+    assert process.communicate(timeout=LONG) == ("3\n", "")
+    wait_for(lambda: not cell.keys(name), "the keys are deleted")
+
+
+@pytest.mark.parametrize("use", ["key", "queue"])
+def test_neither_a_closed_sessions_key_nor_a_queue_keeps_the_session(cell, name, use):
+    session = cell.session(ttl=600)
+    if use == "key":
+        cell.put(name, b"", lease=session)
+        session.close()
+    else:
+        session.queue(name).put(b"entry")
+        assert session.queue(name).get() == b"entry"
+    find = weakref.ref(session)
+    del session
+    gc.collect()
+    assert find() is None
+
+
 @pytest.mark.parametrize("ending", ["release", "close"])
 def test_a_session_is_freed_once_it_holds_nothing(cell, name, ending):
     session = cell.session(ttl=600)

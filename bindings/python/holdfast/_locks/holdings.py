@@ -19,17 +19,21 @@ from holdfast._runtime.errors import CycleStep, Error
 from holdfast._runtime.events import Loss
 from holdfast._runtime.process import ProcessBound
 
+K = TypeVar("K", bound="_holdfast.Grant | _holdfast.Session")
 V = TypeVar("V")
 
 _FIRST_SWEEP = 8
 
 
-class _WhileHeld(dict[_holdfast.Grant, V]):
-    """A dict that drops finished holds when it doubles in size, since nobody may release them."""
+class _WhileHeld(dict[K, V]):
+    """A dict that drops finished holds and sessions when it doubles in size.
+
+    The program may never release or close them.
+    """
 
     _sweep_at = _FIRST_SWEEP
 
-    def add(self, native: _holdfast.Grant, value: V) -> None:
+    def add(self, native: K, value: V) -> None:
         if len(self) >= self._sweep_at:
             for each in list(self):
                 if each.over:
@@ -39,8 +43,9 @@ class _WhileHeld(dict[_holdfast.Grant, V]):
         self[native] = value
 
 
-# A hold keeps its session and its cell open, even if the program drops all references to them.
-_anchors: _WhileHeld[Holdings] = _WhileHeld()
+# A hold or an ephemeral key keeps its session and its cell open, even if the program drops all
+# references to them. For an ephemeral key, the entry is the session's own.
+_anchors: _WhileHeld[_holdfast.Grant | _holdfast.Session, Holdings] = _WhileHeld()
 
 
 class Holdings(ProcessBound):
@@ -51,7 +56,7 @@ class Holdings(ProcessBound):
     def __init__(self, cell: Connection) -> None:
         super().__init__()
         self._cell = cell
-        self._holds: _WhileHeld[weakref.ref[Claim]] = _WhileHeld()
+        self._holds: _WhileHeld[_holdfast.Grant, weakref.ref[Claim]] = _WhileHeld()
         self._losses: set[Loss] = set()  # the unresolved `lost` futures
         # Empty until the holdings end. Then the first entry is the error, or None after a close.
         self._ends: list[Error | None] = []

@@ -10,7 +10,7 @@ from holdfast import _holdfast
 from holdfast._locks.attempt import Attempt
 from holdfast._locks.election import Election
 from holdfast._locks.grant import Grant
-from holdfast._locks.holdings import Holdings
+from holdfast._locks.holdings import Holdings, _anchors
 from holdfast._locks.lock import Lock
 from holdfast._locks.modes import Mode, check_mode, lock_wish, semaphore_wish
 from holdfast._recipes.counter import Counter
@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 
 
 class Session(Holdings):
-    """Made by Cell.session(). Ends its lease when it is closed, or when it holds no lock and
-    nothing refers to it any more.
+    """Made by Cell.session(). Ends its lease when it is closed, or when nothing refers to it any
+    more, unless it holds a lock or has had an ephemeral key.
     """
 
     _native: _holdfast.Session  # once it is open
@@ -219,6 +219,15 @@ class Session(Holdings):
             self._drop_anchors()
             if not lost:
                 self._settle_all(None)
+
+    def _anchor(self) -> None:
+        """Keeps the session open until it is closed or lost, because a key is attached to it."""
+        if not self._is_over:
+            _anchors.add(self._native, self)
+
+    def _drop_anchors(self) -> None:
+        super()._drop_anchors()
+        _anchors.pop(self._native, None)
 
     def _detach(self) -> None:
         """Stops renewing, and leaves the lease to end by its ttl."""

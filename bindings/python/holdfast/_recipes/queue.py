@@ -72,8 +72,9 @@ class Queue(Recipe):
             removal: list[Operation] = [*self._advance(entry), ("delete", entry.key)]
             is_full = False
             try:
+                # Pass the lease's ID, because a short-lived receipt must not anchor the session.
                 if (yield from self._txn(self._free(entry), [
-                        *removal, ("put", receipt, b"", self._session)], put_back)):
+                        *removal, ("put", receipt, b"", self._session.lease)], put_back)):
                     return True
             except ResourceExhausted as full:
                 if not (is_full := full.limit == "quotaBytes"):

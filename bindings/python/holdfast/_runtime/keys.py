@@ -279,6 +279,8 @@ def _lease(lease: object) -> str:
         return ""
     known = lease if isinstance(lease, str) else getattr(lease, "lease", None)
     if isinstance(known, str):
+        if (anchor := getattr(lease, "_anchor", None)) is not None:  # of a session
+            anchor()
         return known
     raise InvalidArgument("a lease must be given as a Session or a lease ID (str), not "
                           f"{type(lease).__name__}")
