@@ -54,6 +54,10 @@ class _SharedCell:
                                     f"tests may use your real cell. With {_AT_START}, don't change "
                                     "the variable")
 
+    def pytest_runtest_setup(self) -> None:
+        """Runs before the test's fixtures, which may use a connection too."""
+        _fail_if_connected_elsewhere()
+
     @pytest.hookimpl(trylast=True)  # after the fixtures' teardown, which may connect too
     def pytest_runtest_teardown(self, item: pytest.Item) -> None:
         while self.warnings:
@@ -68,20 +72,17 @@ def _shared_cell(config: pytest.Config) -> _SharedCell | None:
 
 def _start_shared_cell(config: pytest.Config) -> None:
     from holdfast._locks.cell import connect_hooks
-    from holdfast._runtime.exit import open_cells
 
-    if places := ", ".join(_early_connections()):
+    if places := _other_connections():
         raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} started "
                                 "the test cell, and may use your real cell. Call connect() later, "
-                                "such as in a fixture or a test")
+                                "such as in a fixture or a test, and without endpoints")
     patch = pytest.MonkeyPatch()
     config.add_cleanup(patch.undo)
     shared = _SharedCell(_start_cell(1, patch, config))
     config.add_cleanup(shared.local.close)
     config.pluginmanager.register(shared, _AT_START)
 
-    for cell in open_cells():  # cells that other plugins have opened
-        shared.check_connection(cell)
     connect_hooks.append(shared.check_connection)
     config.add_cleanup(lambda: connect_hooks.remove(shared.check_connection))
 
@@ -102,10 +103,13 @@ def _start_cell(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) ->
 
 def _start_cell_for_test(nodes: int, request: pytest.FixtureRequest,
                          patch: pytest.MonkeyPatch) -> LocalCell:
-    if places := ", ".join(_early_connections()):
+    if _shared_cell(request.config) is not None:
+        _fail_if_connected_elsewhere()
+    elif places := _other_connections():
         pytest.fail(f"{places}: this holdfast.Cell was made before the fixture, and may use your "
                     f"real cell. Set {_AT_START} = true in pytest's configuration, or call "
-                    "connect() after the fixture has started", pytrace=False)
+                    "connect() after the fixture has started. In both cases, call it without "
+                    "endpoints, so that it reads HOLDFAST_ENDPOINTS", pytrace=False)
     return _start_cell(nodes, patch, request.config)
 
 
@@ -114,21 +118,24 @@ def _has_default_endpoints(cell: Cell) -> bool:
     return not given
 
 
-def _early_connections() -> list[str]:
-    """FILE:LINE of each open Cell that uses the configured cell, unless that is a LocalCell."""
+def _fail_if_connected_elsewhere() -> None:
+    if places := _other_connections():
+        pytest.fail(f"{places}: this holdfast.Cell is not connected to a test cell, and may use "
+                    "your real cell. Call connect() without endpoints, so that it reads "
+                    "HOLDFAST_ENDPOINTS, or close the Cell before the next test", pytrace=False)
+
+
+def _other_connections() -> str:
+    """Lists FILE:LINE of each open Cell that isn't connected to a LocalCell."""
     from holdfast._runtime.exit import open_cells
-    from holdfast.testing import _addresses_in, _is_local
+    from holdfast.testing import _is_local
 
-    # A program's settings may read the variable, and pass its value to connect().
-    configured = _addresses_in(os.environ.get("HOLDFAST_ENDPOINTS", ""))
-
-    def find() -> list[str]:
-        return sorted({cell._made_at for cell in open_cells() if not _is_local(cell._endpoints)
-                       and (_has_default_endpoints(cell)
-                            or configured & _addresses_in(cell._endpoints))})
+    def find() -> str:
+        return ", ".join(sorted({cell._made_at for cell in open_cells()
+                                 if not _is_local(cell._endpoints)}))
 
     if not find():
-        return []
+        return ""
     gc.collect()  # no test can use a Cell that only a reference cycle keeps open
     return find()
 
@@ -170,6 +177,7 @@ def holdfast_cell(request: pytest.FixtureRequest,
         with _start_cell_for_test(1, request, monkeypatch) as local:
             yield local
     else:
+        _fail_if_connected_elsewhere()  # a fixture with a wider scope may have connected
         monkeypatch.setenv("HOLDFAST_ENDPOINTS", shared.local.endpoints)
         yield shared.local
         shared.local.start(1)  # the test may have killed or paused it

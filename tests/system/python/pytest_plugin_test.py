@@ -17,7 +17,6 @@ PAGE = "docs/your-tests.md"
 (SETTING,) = pages.blocks_of(PAGE, "ini")
 SHOP = """import holdfast, holdfast.aio
 cell = holdfast.connect(timeout=60)
-named = holdfast.connect("unix:none")
 other = holdfast.aio.connect()
 (closed := holdfast.connect()).close()
 """
@@ -88,16 +87,29 @@ def test_it({fixture}): shop.cell.put("balance", "0")
 def test_without_a_fixture(): pass
 """}, status=pytest.ExitCode.TESTS_FAILED)
         assert real.get("balance").value == b"1000"
-    assert set(re.findall(r"/shop\.py:(\d)", said)) == {"2", "4"}
+    assert set(re.findall(r"/shop\.py:(\d)", said)) == {"2", "3"}
     assert "holdfast_cell_at_start = true" in said and "1 passed, 1 error" in said
 
 
-def test_the_fixture_fails_if_an_import_passed_the_variable_to_connect(run, local):
-    said = run({"test_it.py": """import holdfast, os
-cell = holdfast.connect(os.environ["HOLDFAST_ENDPOINTS"].split(","))
-def test_it(holdfast_cell): pass
-"""}, status=pytest.ExitCode.TESTS_FAILED, HOLDFAST_ENDPOINTS=local.endpoints)
-    assert "test_it.py:2: this holdfast.Cell was made before the fixture" in said
+@pytest.mark.parametrize("setting, fixture", [("[pytest]", "holdfast_cell"), (SETTING, "")],
+                         ids=["fixture", "setting"])
+def test_no_test_runs_after_an_import_has_passed_endpoints_to_connect(run, local, setting, fixture):
+    said = run({"pytest.ini": setting, "test_it.py": f"""import holdfast
+cell = holdfast.connect({local.endpoints!r})
+def test_it({fixture}): cell.put("changed", "")
+"""}, status=pytest.ExitCode.TESTS_FAILED)
+    assert "test_it.py:2: this holdfast.Cell" in said and "without endpoints" in said
+    with holdfast.connect(local.endpoints, timeout=60) as real:
+        assert real.get("changed") is None
+
+
+def test_with_the_setting_the_fixture_fails_if_an_earlier_one_passed_endpoints(run):
+    said = run({"pytest.ini": SETTING, "test_it.py": """import holdfast, pytest
+@pytest.fixture(scope="session")
+def cell(): return holdfast.connect("unix:real")
+def test_it(cell, holdfast_cell): pass
+"""}, status=pytest.ExitCode.TESTS_FAILED)
+    assert "test_it.py:3: this holdfast.Cell" in said
 
 
 def test_the_fixture_accepts_unreachable_objects_and_connections_of_earlier_fixtures(run):
@@ -134,14 +146,6 @@ def test_it(monkeypatch):
 
 def other_cells(said):
     return re.findall(r"^holdfast\.connect\(\) was given '(.*)'\. No test started", said, re.M)
-
-
-@pytest.mark.parametrize("options", [[], ["-p", "store"], ["--collect-only"]], ids=str)
-def test_with_the_setting_the_summary_names_a_cell_from_the_programs_settings(run, local, options):
-    said = run({"pytest.ini": SETTING,
-                "store.py": f"import holdfast\ncell = holdfast.connect({local.endpoints!r})",
-                "test_it.py": "import store\ndef test_it(): pass"}, "--disable-warnings", *options)
-    assert other_cells(said) == [local.endpoints] and "store.py" not in said
 
 
 def test_the_summary_names_each_other_cell_once_and_none_that_a_test_started(run):
