@@ -13,13 +13,15 @@ namespace {
 constexpr auto kMutants = [] {
   constexpr size_t kAll = kOfPaxos.size() + kOfLeaseTime.size() + kOfTheLibrary.size() +
                           kOfItsConnections.size() + kOfTheStateMachine.size() + kOfSlices.size() +
-                          kOfNewCells.size() + kOfTenants.size() + kOfBadDays.size();
+                          kOfNewCells.size() + kOfTenants.size() + kOfBadDays.size() +
+                          kOfForcedHolds.size();
   std::array<Mutant, kAll> all{};
   auto end = std::ranges::copy(kOfPaxos, all.begin()).out;
   end = std::ranges::copy(kOfLeaseTime, end).out;
   end = std::ranges::copy(kOfTheLibrary, end).out;
   end = std::ranges::copy(kOfItsConnections, end).out;
   end = std::ranges::copy(kOfTheStateMachine, end).out;
+  end = std::ranges::copy(kOfForcedHolds, end).out;
   end = std::ranges::copy(kOfSlices, end).out;
   end = std::ranges::copy(kOfNewCells, end).out;
   end = std::ranges::copy(kOfBadDays, end).out;

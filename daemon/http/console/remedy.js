@@ -18,7 +18,7 @@ function offerFor(name, holder) {
 function caution(offer, lock, why) {
   const isOffered = (hold) => hold.token === offer.token;
   if (why.blockers.some((blocker) => blocker.kind === "delay" && isOffered(blocker))) {
-    return "This hold was released by force. If its process has stopped, add --now to end the wait.";
+    return "This hold was released by force. If its process has stopped, add --now.";
   }
   if (!lock.holders.some(isOffered)) return "This hold has ended. The command now has no effect.";
   const [cause] = why.blockers.find(isOffered)?.blockers ?? [];

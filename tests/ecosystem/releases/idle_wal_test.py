@@ -5,7 +5,7 @@ import struct
 import pytest
 
 from cell import Cell, wait_for
-from released import PREVIOUS, build_of
+from released import PREVIOUS, build_of, start_at_previous_level
 
 IDLE_CHECKPOINT_FRAMES = 512  # 2 MiB
 
@@ -28,9 +28,9 @@ def put_until_a_wal_is_begun(cell):
 
 @pytest.mark.parametrize("ending", ["kill", "stop"])
 def test_the_previous_release_continues_from_a_begun_wal_and_this_one_after_it(ending):
-    with Cell(nodes=1) as cell:
+    with Cell(nodes=1, start=False) as cell:
         node = cell.nodes[1]
-        cell.wait_leader()
+        start_at_previous_level(cell)
         value = put_until_a_wal_is_begun(cell)
         for program in build_of(PREVIOUS) / "daemon/holdfastd", node.program:
             getattr(cell, ending)(1)

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from cell import ROOT
+from cell import ROOT, Cell
 
 _ROWS = (ROOT / "tests/data/releases.txt").read_text(encoding="utf-8").splitlines()[1:]
 LEVELS = {commit: int(level) for commit, level in map(str.split, _ROWS)}
@@ -34,3 +34,18 @@ def build_of(commit: str) -> pathlib.Path:
     folder = ROOT / f"build/releases/{commit}-quick"
     assert (folder / "built").exists(), f"first run ./dev release --quick {commit}"
     return folder / "build"
+
+
+def start_at_previous_level(cell: Cell) -> None:
+    """Lets the previous release bootstrap the cell, and restarts each node with its own program."""
+    programs = {i: node.program for i, node in cell.nodes.items()}
+    for node in cell.nodes.values():
+        node.program = build_of(PREVIOUS) / "daemon/holdfastd"
+    cell.start()
+    cell.wait_leader(timeout=60)
+    cell.wait_caught_up()
+    for i, program in programs.items():
+        assert cell.stop(i) == 0
+        cell.nodes[i].program = program
+    cell.start()
+    cell.wait_leader(timeout=60)

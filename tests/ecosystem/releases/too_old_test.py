@@ -10,7 +10,7 @@ import pytest
 
 from cell import Cell, wait_for
 from load import Load
-from released import PREVIOUS, build_of
+from released import PREVIOUS, build_of, start_at_previous_level
 from upgrades import install
 
 ADVICE = "upgrade through 0.9.0"
@@ -42,8 +42,8 @@ def start(cell, *programs):
 
 
 def test_a_working_cell_refuses_an_old_node_that_reappears(too_old, supported):
-    with Cell() as cell:
-        cell.wait_leader()
+    with Cell(start=False) as cell:
+        start_at_previous_level(cell)
         with Load(cell) as load:
             assert cell.stop(3) == 0
             cell.nodes[3].program = too_old

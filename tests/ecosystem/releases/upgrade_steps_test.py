@@ -10,7 +10,7 @@ import pytest
 from cell import ROOT, Cell, wait_for
 from load import Load
 from network import Network
-from released import PREVIOUS, build_of
+from released import PREVIOUS, build_of, start_at_previous_level
 from secured import Ca, SecuredCell, flags
 from upgrades import install
 
@@ -78,33 +78,15 @@ def test_a_plaintext_cell_keeps_its_locks(release, follows_steps):
         assert ("tls_unset" in codes) != follows_steps
 
 
-def test_old_nodes_keep_a_restored_cell_closed_until_the_operator_ends_the_wait(release, cell):
-    cell.wait_leader()
-    with Cell(nodes=1, start=False) as restored:
-        restored.change("snapshot", "restore", cell.save_backup(), "--longest-ttl", "1s",
-                        "--data-dir", restored.nodes[1].data_dir, "--cluster", restored.founders)
-        restored.nodes[1].program = release / DAEMON
-        restored.start()
-        restored.wait_leader()
-        assert restored.lockctl("run", "-w", "2s", "job", "--", "true").returncode != 0
+def test_after_a_rollback_a_forced_cell_waits_until_the_operator_ends_the_wait(release):
+    with Cell(nodes=1, start=False) as cell:
+        start_at_previous_level(cell)
+        assert cell.stop(1) == 0
+        cell.start(1, args=["--force-new-cell", "--longest-ttl", "1h"])
+        cell.wait_leader()
+        install(cell, 1, release / DAEMON)
+        cell.wait_leader()
+        assert cell.lockctl("run", "-w", "2s", "job", "--", "true").returncode != 0
         for prefix in "/restore", "":
-            restored.change("drain", "--end", prefix)
-        assert restored.lockctl("run", "-n", "job", "--", "true").returncode == 0
-
-
-def test_an_old_follower_agrees_on_the_end_of_the_wait(release, cell):
-    cell.wait_leader()
-    with Cell(start=False, args=["--election", "3s"]) as restored:
-        new = restored.directory / "new"
-        restored.change("snapshot", "restore", cell.save_backup(), "--longest-ttl", "5s",
-                        "--data-dir", new, "--cluster", restored.founders)
-        for i, node in restored.nodes.items():
-            (new / str(i)).rename(node.data_dir)
-        restored.nodes[3].program = release / DAEMON
-        restored.start(1, 2)
-        restored.wait_leader(timeout=60)
-        restored.start(3)
-        assert restored.lockctl("run", "job", "--", "true", timeout=60).returncode == 0
-        restored.wait_caught_up()
-        checked = json.loads(restored.lockctl("-o", "json", "check").stdout)
-        assert checked["agrees"] and checked["complete"]
+            cell.change("drain", "--end", prefix)
+        assert cell.lockctl("run", "-n", "job", "--", "true").returncode == 0

@@ -63,9 +63,6 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"delay_ends_early", "G1", 400, "a lock-delay ends when half of it is over"},
     {"stall_uses_up_delay", "L7", 800, "a lock-delay counts from the sealing of a forced release"},
     {"successor_uses_up_delay", "L7", 3200, "a new leader counts from when it applied the force"},
-    {"force_waits_for_nobody", "G4", 400, "a forced hold blocks nobody"},
-    {"forced_wait_ends_early", "G4", 400, "a forced hold blocks others for half a TTL"},
-    {"forced_wait_ends_delay", "G1", 400, "the end of a forced hold's wait ends its lock-delay"},
     {"force_with_stale_token", "G2", 400, "a forced release with an old token ends a newer hold"},
     {"delay_frees_numbers", "M4", 400, "a lost hold's permit numbers are free during its delay"},
     // -- keys and drains
@@ -108,6 +105,12 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"install_forgets_promise", "S4", 400, "a snapshot drops the promise"},
     {"unusable_asked_for_again", "S4", 3200, "useless snapshots are taken in without a pause"},
     {"snapshot_part_unchecked", "S4", 400, "the checksum of a snapshot's part isn't looked at"},
+});
+
+constexpr std::array kOfForcedHolds = std::to_array<Mutant>({
+    {"force_waits_for_nobody", "G4", 400, "a forced hold blocks nobody"},
+    {"forced_wait_ends_early", "G4", 400, "a forced hold blocks others for half a TTL"},
+    {"forced_wait_ends_delay", "G1", 400, "the end of a forced hold's wait ends its lock-delay"},
 });
 
 constexpr std::array kOfSlices = std::to_array<Mutant>({

@@ -156,7 +156,7 @@ def test_a_paused_former_holder_is_refused(cell, name):
     paused = cell.session()
     former = paused.lock(name).acquire()
     write(former, "before")
-    cell.force_release(name, former.token, "as if it had stood still past its ttl")
+    cell.force_release(name, former.token, "as if it had stood still past its ttl", now=True)
     with cell.session() as session, session.lock(name) as now:
         write(now, "now")
         with pytest.raises(holdfast.Fenced):
@@ -189,7 +189,7 @@ def test_a_forced_release_ends_that_hold_and_no_other(session, other, cell, thre
     waits_for(name)
     with pytest.raises(holdfast.NotHeld):
         cell.force_release(name, grant.token + 1, "a guess")
-    cell.force_release(name, grant.token, "its host burnt down")
+    cell.force_release(name, grant.token, "its host burnt down", now=True)
     newer = waiting.result(10)
     assert newer.token > grant.token
     with pytest.raises(holdfast.NotHeld):
@@ -204,7 +204,7 @@ def test_who_is_released_by_force_hears_of_it_and_the_session_lives_on(cell, oth
         lock, kept = session.lock(name), session.lock(name + "/kept").acquire()
         grant = lock.acquire()
         lost = grant.lost
-        cell.force_release(name, grant.token, "its host burnt down")
+        cell.force_release(name, grant.token, "its host burnt down", now=True)
         assert isinstance(lost.result(10), holdfast.LockLost)
         assert not grant.held and not lock.held
         assert kept.held and not kept.lost.done()
@@ -235,7 +235,7 @@ def test_after_a_loss_the_lock_stays_closed_for_its_delay(cell, other, threads, 
     waiting = threads(other.lock(name).acquire)
     waits_for(name)
     began = time.monotonic()
-    cell.force_release(name, grant.token, "lost")
+    cell.force_release(name, grant.token, "lost", now=True)
     info = cell.describe(name)
     assert not info.holders and 0 < info.delay_remaining <= 3
     assert other.lock(name).try_acquire() is False
@@ -247,7 +247,7 @@ def test_after_a_loss_the_lock_stays_closed_for_its_delay(cell, other, threads, 
 def test_a_delay_ends_by_time_alone(cell, name):
     careful = cell.session(lock_delay=2)
     grant = careful.lock(name).acquire()
-    cell.force_release(name, grant.token, "lost")
+    cell.force_release(name, grant.token, "lost", now=True)
     assert [lock.name for lock in cell.locks(name)] == [name]
     wait_for(lambda: not cell.locks(name), "the delay is over, and the lock gone", timeout=30)
     careful.close()

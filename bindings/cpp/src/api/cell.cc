@@ -347,7 +347,9 @@ void Cell::force_release(std::string_view name, uint64_t token, std::string reas
 }
 
 void Cell::force_release(std::string_view name, uint64_t token, std::string reason) {
-  force_release(name, token, std::move(reason), false);
+  detail::wait_for_finished(*state_, [&](Finished done) {
+    force_release_async(name, token, std::move(reason), std::move(done));
+  });
 }
 
 void Cell::release(std::string_view lease, std::string_view lock, uint64_t token) {

@@ -291,7 +291,7 @@ TEST_CASE("library: what an administrator takes away is lost with the next renew
   std::atomic<bool> taken_lost{false}, kept_lost{false};
   taken->on_lost([&](const Error& why) { taken_lost = why.code() == Code::lock_lost; });
   kept->on_lost([&](const Error&) { kept_lost = true; });
-  cell.force_release("a", taken->token(), "its host burnt down");
+  cell.force_release("a", taken->token(), "its host burnt down", true);
   REQUIRE(until([&] { return taken_lost.load(); }));
   CHECK_FALSE(taken->held());
   CHECK(session.alive());

@@ -15,11 +15,11 @@
 #include "lockcore/base/limits.h"
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/command.h"
-#include "tests/unit/lockcore/locks/model_access.h"
+#include "tests/unit/lockcore/locks/model_keys.h"
 
 namespace holdfast::locks {
 
-class SimpleModel : public ModelAccess {
+class SimpleModel : public ModelKeys {
  public:
   void apply(uint64_t cell_time_ms, const Command& command) {
     pass(cell_time_ms);
@@ -476,55 +476,6 @@ class SimpleModel : public ModelAccess {
     for (const TxnOp& op : ops) done.results.push_back(carry_out(op));
     done.revision = {revision_};
     return text_of(done);
-  }
-  bool holds(const Compare& compare) const {
-    if (compare.target == Compare::Target::kHolds) {
-      const bool held = is_held(compare.key, base::Token{compare.number});
-      return compare.relation == Relation::kEqual ? held : !held;
-    }
-    const base::KeyRow* row = key(compare.key);
-    if (compare.target == Compare::Target::kValue) {
-      return row != nullptr && is_so(row->value.compare(compare.value), compare.relation);
-    }
-    const base::KeyRow found = row == nullptr ? base::KeyRow() : *row;
-    const uint64_t left = compare.target == Compare::Target::kVersion    ? found.version
-                          : compare.target == Compare::Target::kRevision ? found.revision.value
-                                                                         : found.create.value;
-    const int order = left < compare.number ? -1 : left > compare.number ? 1 : 0;
-    return is_so(order, compare.relation);
-  }
-  static bool is_so(int order, Relation relation) {
-    if (relation == Relation::kEqual) return order == 0;
-    if (relation == Relation::kNotEqual) return order != 0;
-    return relation == Relation::kLess ? order < 0 : order > 0;
-  }
-  OpResult carry_out(const TxnOp& op) {
-    if (op.kind == TxnOp::Kind::kPut) {
-      std::string name = op.key;
-      while (op.sequential) {
-        const std::string digits = std::to_string(++sequences_[op.key]);
-        name = op.key + std::string(10 - digits.size(), '0') + digits;
-        if (!keys_.contains(name)) break;
-      }
-      base::KeyRow& row = keys_[name];
-      row.key = name;
-      row.value = op.value;
-      row.revision = {note(EventType::kPut, name, op.lease.value, 0, op.value)};
-      if (row.version++ == 0) row.create = row.revision;
-      row.lease = op.lease;
-      base::KeyRow told = row;
-      told.value.clear();
-      if (!op.sequential) told.key.clear();
-      return {OpResult::Kind::kStored, told};
-    }
-    const base::KeyRow* row = key(op.key);
-    if (op.kind == TxnOp::Kind::kGet) {
-      return row == nullptr ? OpResult{} : OpResult{OpResult::Kind::kFound, *row};
-    }
-    if (row == nullptr) return {OpResult::Kind::kNotDeleted, {}};
-    note(EventType::kDelete, op.key, row->lease.value);
-    keys_.erase(op.key);
-    return {OpResult::Kind::kDeleted, {}};
   }
   std::string execute(const OpId&, const SetPolicy& body) {
     if (body.end && !policies_.contains(body.key)) return "error notHeld";
