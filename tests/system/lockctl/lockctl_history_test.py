@@ -583,7 +583,8 @@ with holdfast.connect() as cell:
         for lock in cell.locks("holdfast-torture/"):
             for holder in lock.holders if lock.waiters else ():
                 with contextlib.suppress(holdfast.NotHeld):
-                    cell.force_release(lock.name, holder.token, "to see whether it is noticed")
+                    cell.force_release(lock.name, holder.token, "to see whether it is noticed",
+                                       now=True)
 """
 
 

@@ -319,6 +319,7 @@ class Lock(ProcessBound):
 
 
 def _reject_duration(blocking: object) -> None:
-    if isinstance(blocking, (numbers.Number, timedelta)) and blocking and blocking != 1:
+    is_duration = isinstance(blocking, (numbers.Number, timedelta))
+    if is_duration and blocking and blocking != 1:
         raise TypeError(f"argument 'blocking' must be True or False, not {blocking!r}: to limit "
                         f"the wait, write acquire(timeout={blocking!r})")
