@@ -215,7 +215,7 @@ int init_cell(Context& context, const InitOptions& options) {
                  is_trial ? "Start the nodes on this machine:"
                           : "Install the packages holdfastd and lockctl on each host. Then run:",
                  starting_commands(options, founders));
-  print_commands(out, "Enable access control. Until then, every client has full access:",
+  print_commands(out, "Enable access control. Until then, any certificate gives full access:",
                  securing_commands(options, founders));
   out.line("");
   out.line("For clients, monitoring and backups, see " + rpc::manual_page("production.md") + ".");

@@ -247,8 +247,7 @@ uint64_t wait_ms_of(const RestoreOptions& options, const BackupSource& source) {
 std::string wait_text(uint64_t wait_ms) {
   if (wait_ms == 0) return "The new cell grants locks as soon as it starts";
   return "For " + format_duration(std::chrono::milliseconds(wait_ms)) +
-         " after it first starts, the new cell grants no lock, and attaches no key to a lease "
-         "(a holdfastd of 0.9.0 does attach keys)";
+         " after it first starts, the new cell grants no lock, and attaches no key to a lease";
 }
 
 int restore(Context& context, const RestoreOptions& options) {
