@@ -56,7 +56,7 @@ kj::Promise<void> PeerVersions::ask_until_known(base::NodeId member, kj::Duratio
   return gate_.timer()
       .timeoutAfter(kVersionTimeout, kj::evalNow([&] { return ask(member); }))
       .catch_([](kj::Exception&&) { return std::string(); })
-      .then([this, member, pause](std::string version) -> kj::Promise<void> {
+      .then([this, member, pause](const std::string& version) -> kj::Promise<void> {
         if (version.empty()) {
           return gate_.timer().afterDelay(pause).then([this, member, pause] {
             return ask_until_known(member, kj::min(pause * 2, kLongestVersionPause));

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <kj/async.h>
+#include <kj/time.h>
 
 #include <cstdint>
 #include <functional>

@@ -66,6 +66,7 @@ SqlRows Cell::sql(std::string_view query) {
   return sql(query, {});
 }
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): by value, as for the other reads
 SqlRows Cell::sql(std::string_view query, ReadOptions options) {
   return detail::read_now<SqlRows>(*state_, client::SqlRequest{std::string(query), options.stale});
 }

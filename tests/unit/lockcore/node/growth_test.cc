@@ -122,7 +122,8 @@ TEST_CASE("growth: a command that was let in before the disk ran short is refuse
 }
 
 TEST_CASE("growth: with small records, apply waits for state.db after 1000 events or 1 MiB") {
-  for (const auto& [value_bytes, keys] : {std::pair<size_t, size_t>{1, 100}, {60'000, 2}}) {
+  for (const size_t value_bytes : {1, 60'000}) {
+    const size_t keys = value_bytes == 1 ? 100 : 2;
     CAPTURE(value_bytes);
     Bench bench(1);
     const auto client = bench.register_client(bench.elect());
