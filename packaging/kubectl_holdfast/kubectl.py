@@ -7,6 +7,7 @@ import io
 import json
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import IO, Any
 
@@ -18,6 +19,7 @@ Json = dict[str, Any]
 
 CONTAINER = "holdfastd"
 REQUEST_TIMEOUT_S = 60.0
+MAX_DELAY_S = 10.0  # a change that is held up for longer fails, because its check is outdated
 
 
 def parse_objects(output: bytes) -> list[Json]:
@@ -192,7 +194,10 @@ class Kubectl:
         # A kuberc can make kubectl ask, and without an answer it deletes nothing and exits with 0.
         # The flag against that comes second, because kubectl before 1.29 rejects it.
         attempts: list[list[str]] = [[], ["--interactive=false"]]
+        begun = time.time()
         for flags in attempts:
+            if time.time() - begun > MAX_DELAY_S:  # `get` may have waited for the API server
+                break
             # kubectl's own wait can miss the deletion, because the successor has the same name.
             output = self.change("delete", kind, name, "--ignore-not-found", "--wait=false", *flags)
             metadata = (self.get(kind, name) or {}).get("metadata")

@@ -17,12 +17,11 @@ import time
 from collections.abc import Iterator
 
 from .console import Busy, Failure, complain, say
-from .kubectl import Json, Kubectl
+from .kubectl import MAX_DELAY_S, Json, Kubectl, RequestFailed, Unreachable
 
 LEASE = "holdfast-lease"
 DURATION_S = 20.0
 RENEWALS_PER_DURATION = 5
-CONFIRM_ATTEMPTS = 3
 
 
 def duration_from(text: str | None) -> float:
@@ -45,7 +44,7 @@ class Lease:
     def __init__(self, kubectl: Kubectl, command: str) -> None:
         self._guarded = kubectl
         self._kubectl = copy.copy(kubectl)  # writing the lease itself needs no confirmation
-        self._kubectl.retry_s = 0  # neither the background renewal nor the release may block
+        self._kubectl.retry_s = 0  # neither a renewal nor the release may block
         self._duration_s = duration_from(os.environ.get("HOLDFAST_TEST_LEASE_SECONDS"))
         self._token = secrets.token_hex(8)
         self._holder = (f"`kubectl holdfast {command}` (process {os.getpid()} of user "
@@ -107,7 +106,7 @@ class Lease:
         is_over = threading.Event()
         try:
             self._take()
-            self._guarded.guard = lambda: self._guarded.retrying(self._confirm)
+            self._guarded.guard = self._confirm
             threading.Thread(target=self._keep_renewing, args=[is_over], daemon=True).start()
             yield
         finally:
@@ -134,12 +133,14 @@ class Lease:
                 self._renew()
 
     def _confirm(self) -> None:
-        for _ in range(CONFIRM_ATTEMPTS):
-            begun = time.time()  # unlike the monotonic clock, it advances while a laptop sleeps
+        """Runs between a safety check and its change, so it fails instead of waiting."""
+        begun = time.time()  # unlike the monotonic clock, it advances while a laptop sleeps
+        try:
             self._renew()
-            if time.time() - begun < self._duration_s / 2:
-                return
-        raise Failure("the API server responds too slowly to keep this command's lease")
+        except Unreachable as error:  # the caller's wait would retry this without its check
+            raise RequestFailed(str(error)) from None
+        if time.time() - begun > min(MAX_DELAY_S, self._duration_s):
+            raise RequestFailed("the API server took too long to renew this command's lease")
 
     def _release(self) -> None:
         try:

@@ -285,7 +285,8 @@ class Restore(Maintenance):
     def wait_for_old_leases(self) -> None:
         say("  to go back to the old cell, press Ctrl-C, and run `kubectl holdfast abort`")
         time.sleep(max(0.0, self._stopped_at + self._progress.longest_ttl_s - time.monotonic()))
-        self._deployment.kubectl.before_change()  # an `abort` may have run while a laptop slept
+        # An `abort` may have run while a laptop slept. The checks follow, so this may be retried.
+        self._deployment.kubectl.retrying(self._deployment.kubectl.before_change)
         self._require_maintenance()
         for volume in self.volumes:
             if not self.on(volume, "respond", volume.is_idle):

@@ -5,7 +5,9 @@ import signal
 import threading
 import time
 
-from stand_in_kubectl import LEASE
+import pytest
+
+from stand_in_kubectl import LEASE, Rejected
 from stand_in_operator import NEEDS, operator_fixture  # noqa: F401
 
 pytestmark = NEEDS
@@ -78,3 +80,29 @@ def test_a_command_that_was_killed_or_has_slept_changes_nothing_after_its_lease(
     resume()
     assert "has lost its lease" in operator.finish(second) and second.returncode == 1
     assert not [call.words for call in operator.kubectl.calls[first:] if call.is_change]
+
+
+@pytest.mark.parametrize("fault", ["rejected renewals", "a slow renewal", "a kuberc and no reads"])
+def test_no_pod_is_deleted_on_a_check_that_an_api_outage_has_outdated(operator, fault):
+    operator.deploy()
+    kubectl, pods, checks = operator.kubectl, operator.uids("pods"), []
+    kubectl.has_kuberc = "kuberc" in fault
+
+    def before(call):
+        if is_before_a_deletion(call):
+            checks.append(time.monotonic())
+        if len(checks) < 2:  # with STABLE_SECONDS=1, the second check is the last
+            return
+        elapsed_s = time.monotonic() - checks[1]
+        if kubectl.has_kuberc:
+            if (call.verb, call.targets[0]) == ("get", "pod") and elapsed_s < 15:
+                raise Rejected("Error from server: etcdserver: request timed out")
+        elif call.verb == "patch" and elapsed_s < 8:
+            if fault == "rejected renewals":
+                raise Rejected("Error from server: etcdserver: request timed out")
+            time.sleep(8 - elapsed_s)
+
+    kubectl.before = before
+    process = operator.start_plugin("update --yes", **SHORT_LEASE)
+    assert "the `update` is unfinished" in operator.finish(process).splitlines()[-1]
+    assert process.returncode == 1 and operator.uids("pods") == pods
