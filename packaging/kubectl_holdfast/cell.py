@@ -15,7 +15,7 @@ from subprocess import CompletedProcess
 from . import holders
 from .cluster import NAME, Cluster, pod_name
 from .console import Failure, NotYet, one_line, say
-from .holders import Holder
+from .holders import Delay, Holder
 from .kubectl import Json, Kubectl, Unreachable
 
 STATUS_TIMEOUT_S, CHANGE_TIMEOUT_S = 5, 30
@@ -242,10 +242,13 @@ class Cell:
             return b"holdfast_has_leader 0" in done.stdout.splitlines()
         return False
 
-    def leases(self, leader: int) -> tuple[int, list[Holder]]:
-        """The number of leases, and the holders with the longest TTL plus lock-delay."""
+    def leases(self, leader: int) -> tuple[int, list[Holder | Delay]]:
+        """The number of leases, the holders with the longest TTL plus lock-delay, and the longest
+        delays. Those are read last, because a holder's lease may expire between the queries."""
         rows = self._lockctl_rows(leader, CHANGE_TIMEOUT_S, "sql", holders.QUERY)
-        return int(rows[0]["leases"]), [Holder.of(row) for row in rows if row["lease"]]
+        delays = self._lockctl_rows(leader, CHANGE_TIMEOUT_S, "sql", holders.DELAY_QUERY)
+        return int(rows[0]["leases"]), [*(Holder.of(row) for row in rows if row["lease"]),
+                                        *map(Delay.of, delays)]
 
     # -- access rules ------------------------------------------------------------------------------
 

@@ -8,8 +8,11 @@ import subprocess
 
 import yaml  # type: ignore[import]
 
-from stand_in_cluster import Claim
-from stand_in_operator import MANIFEST, NEEDS, SHIPPED, address_of, operator_fixture  # noqa: F401
+from cell import binary, wait_for
+from stand_in_cluster import IMAGE, Claim
+from stand_in_operator import (MANIFEST, NEEDS, PATIENCE_S, SHIPPED, address_of,  # noqa: F401
+                               operator_fixture)
+from tools import run
 
 pytestmark = NEEDS
 
@@ -380,3 +383,44 @@ def test_longest_ttl_must_cover_keys_and_lock_delays_with_and_without_a_leader(o
         assert "holdfast-1 is skipped" in output and operator.progress()["phase"] == "stopping"
     operator.plugin("recover --longest-ttl 1s --holders-stopped --yes")
     check_restored(operator, "latest")
+
+
+def test_longest_ttl_must_cover_the_waits_for_holders_whose_leases_are_gone(operator):
+    def post(path, **body):
+        return json.loads(operator.cluster.spawn_in(0, [
+            "wget", "-qO-", "-Y", "off", "--header", "Content-Type: application/json",
+            "--post-data", json.dumps(body), f"127.0.0.1:7420/v1/{path}"],
+            stdout=subprocess.PIPE).communicate()[0])
+
+    def check_refusal(cause, enough):
+        operator.refuses(RESTORE, cause)
+        for options in enough, "1s --holders-stopped":
+            operator.changes_nothing(f"restore cell.hf --longest-ttl {options} --dry-run")
+
+    operator.deploy()
+    operator.plugin("backup cell.hf")
+    session = post("sessions", ttlMs=5000, lockDelayMs=60_000)["session"]
+    post(f"sessions/{session}/acquire", seq=1, locks=[{"name": "ledger"}])
+    delayed = "SELECT name FROM locks WHERE delay_until_ms"
+    wait_for(lambda: "ledger" in operator.attempt_lockctl(0, "sql", delayed)[1],
+             "the lease doesn't expire", PATIENCE_S, 1)
+    check_refusal("the lock-delay of ledger", "1m")
+
+    token = json.loads(operator.lockctl("-o json acquire job --ttl 10m"))["token"]
+    operator.lockctl(f"release-force job --token {token} --reason test")
+    check_refusal("the forced release of job", "11m")
+
+    # A cell that was restored by hand waits by itself.
+    cluster, new = operator.cluster, operator.home / "new"
+    operator.apply(MANIFEST, 0)
+    operator.wait_until(lambda: not cluster.pods, "the pods stay")
+    run(binary("bindings/cli/lockctl"), "snapshot", "restore", operator.home / "cell.hf",
+        "--data-dir", new, "--longest-ttl", "1h",
+        "--cluster", ",".join(f"{pod + 1}={address_of(pod)}" for pod in range(3)))
+    for pod in range(3):
+        for file in operator.volume(pod).iterdir():
+            file.unlink()
+        for file in (new / str(pod + 1)).iterdir():
+            os.chown(shutil.move(file, operator.volume(pod)), IMAGE["USER_ID"], IMAGE["USER_ID"])
+    operator.deploy()
+    check_refusal("the wait after the last restore", "1h")
