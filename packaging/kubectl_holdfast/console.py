@@ -16,6 +16,14 @@ class CannotFinish(Failure):
     """Repeating the unfinished `restore` or `recover` as it is would fail again."""
 
 
+class TtlTooShort(CannotFinish):
+    """The old cell's holders need a longer --longest-ttl."""
+
+    def __init__(self, message: str, needed_s: int) -> None:
+        super().__init__(message)
+        self.needed_s = needed_s
+
+
 class CannotAbort(Failure):
     """`abort` would refuse."""
 

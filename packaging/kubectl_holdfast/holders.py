@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from .console import CannotFinish, say
+from .console import TtlTooShort, say
 from .kubectl import Json
 
 # Selects what `lockctl snapshot inspect` lists as longestHolders, beside the number of all leases.
@@ -80,7 +80,7 @@ def require_covered(holders: Iterable[Holder | Delay], longest_ttl_s: float) -> 
         say(f"  {holder}")
     subject = (f"the holder of {longer[0]}" if isinstance(longer[0], Holder)
                else f"a former holder ({longer[0]})")
-    raise CannotFinish(
-        f"{subject} could overlap the next one. Repeat the command with "
-        f"--longest-ttl {math.ceil(longer[0].wait_ms / 1000)}s, or stop every such holder and add "
-        "--holders-stopped")
+    needed_s = math.ceil(longer[0].wait_ms / 1000)
+    raise TtlTooShort(
+        f"{subject} could overlap the next one. Repeat the command with --longest-ttl {needed_s}s, "
+        "or stop every such holder and add --holders-stopped", needed_s)

@@ -21,12 +21,13 @@ import contextlib
 import secrets
 import tempfile
 import time
+from collections.abc import Iterator
 
 from .. import preflight
 from ..cell import View
 from ..cluster import (FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE, claim_name,
                        pod_name)
-from ..console import CannotFinish, Failure, MustStartOver, NotYet, say
+from ..console import CannotFinish, Failure, MustStartOver, NotYet, TtlTooShort, say
 from ..deployment import Deployment
 from ..holders import require_covered
 from ..journal import ABORTED, ABORTING, COPYING, GENERATING, STARTING, STOPPING, Progress
@@ -45,6 +46,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
          holders_stopped: bool) -> Plan:
     progress = load_progress(deployment, source, longest_ttl_s)
     progress.file, progress.holders_stopped = source.file, holders_stopped
+    progress.refusal, progress.needed_ttl_s = "", 0
     restore, manifest = Restore(deployment, source, progress), deployment.manifest
     steps = Plan("The new cell is running, and all its locks are free. Restart Go, Node and Java "
                  "clients, and repeat any bans and rule changes that the source lacks.")
@@ -133,6 +135,20 @@ class Restore(Maintenance):
     def _enter(self, phase: str) -> None:
         self._deployment.journal.enter(self._progress, phase)
 
+    @contextlib.contextmanager
+    def _recording_refusal(self) -> Iterator[None]:
+        """Later commands must not suggest a run that would refuse again."""
+        try:
+            yield
+        except CannotFinish as refusal:
+            progress = self._progress
+            if progress.phase != GENERATING:  # there, the next run creates lost files anew
+                progress.refusal = str(refusal)
+                progress.needed_ttl_s = refusal.needed_s if isinstance(refusal, TtlTooShort) else 0
+                with contextlib.suppress(Failure):
+                    self._enter(progress.phase)
+            raise
+
     def _require_maintenance(self) -> None:
         if not self._cluster.ids_or_defaults().in_maintenance:
             raise Failure(f"somebody has removed {MAINTENANCE} from {IDS}. Pause GitOps")
@@ -202,7 +218,8 @@ class Restore(Maintenance):
         progress = self._progress
         self._check_image()
         if progress.phase == STOPPING:
-            progress.stage = self._choose_stage(view)
+            with self._recording_refusal():
+                progress.stage = self._choose_stage(view)
             self._enter(GENERATING)
         stage = self.volumes[progress.stage]
         members = ",".join(f"{index + 1}={self._deployment.cell.address_of(index)}"
@@ -275,7 +292,8 @@ class Restore(Maintenance):
             return
         stage = self.volumes[self._progress.stage]
         if not stage.has_generated():
-            raise CannotFinish(f"the new cell's files are gone from {stage.pod}")
+            with self._recording_refusal():
+                raise CannotFinish(f"the new cell's files are gone from {stage.pod}")
         if volume is stage:
             return volume.copy_own(files)
         with tempfile.TemporaryFile() as archive:

@@ -166,3 +166,23 @@ def test_the_guide_restores_the_old_files_after_a_wrong_restore(operator):
     assert operator.lockctl("key get stage") == "latest"
     assert int(json.loads(operator.lockctl("-o json acquire job"))["token"]) > token
     assert not list(operator.cluster.directory.glob("*/restoring.*"))
+
+
+def test_after_a_refusal_status_suggests_only_commands_that_get_further(operator):
+    def advice():
+        return suggested(last_line(operator, "status"))
+
+    deploy_with_a_backup(operator)
+    operator.lockctl("acquire job --ttl 15m")
+    operator.apply(MANIFEST, 0)
+    operator.wait_until(lambda: not operator.cluster.pods, "the pods stay")
+    assert "--longest-ttl 900s" in last_line(operator, "recover --longest-ttl 1s --yes")
+    assert advice() == ["recover --longest-ttl 900s", "abort"]
+
+    for pod in range(3):
+        (operator.volume(pod) / "log.db").write_bytes(b"damaged" * 1000)
+    assert "no volume has usable data" in last_line(operator, "recover --longest-ttl 1s --yes")
+    assert advice() == ["restore", "abort"]
+
+    assert operator.interrupt(RESTORE, reaches(operator, "generating"))
+    assert advice() == [RESTORE, "abort"]
