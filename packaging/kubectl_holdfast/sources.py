@@ -28,7 +28,10 @@ class Source(Protocol):
     identity: str  # a resumed run must have the same
     needs_volumes: bool  # `choose_stage` must get the contents of every usable volume
 
-    def check_before_stopping(self, template: Container, pod_count: int) -> None:
+    def check_template(self, template: Container) -> None:
+        """Raises Failure if the source is known not to work with these settings."""
+
+    def check_before_stopping(self, pod_count: int) -> None:
         """Raises Failure if the command would be a mistake, or couldn't finish."""
 
     def notes(self, template: Container, cells: set[str]) -> list[str]:
@@ -80,9 +83,12 @@ class BackupFile:
         return notes + notes_on_rules(self._deployment, template, summary.enforces_rules,
                                       self.description)
 
-    def check_before_stopping(self, template: Container, pod_count: int) -> None:
+    def check_template(self, template: Container) -> None:
+        require_tls_for_rules(self._deployment, template, self._summary.enforces_rules,
+                              self.description)
+
+    def check_before_stopping(self, pod_count: int) -> None:
         deployment = self._deployment
-        require_tls_for_rules(deployment, template, self._summary.enforces_rules, self.description)
 
         def check() -> None:
             volumes = []
@@ -145,7 +151,10 @@ class Survivor:
     def notes(self, template: Container, cells: set[str]) -> list[str]:
         return []
 
-    def check_before_stopping(self, template: Container, pod_count: int) -> None:
+    def check_template(self, template: Container) -> None:
+        """The source is known only in `choose_stage`."""
+
+    def check_before_stopping(self, pod_count: int) -> None:
         if not self._deployment.cluster.claims():
             raise CannotFinish("this namespace has no volumes to recover from. Pass the cell's "
                                "--namespace, or use `kubectl holdfast restore`")

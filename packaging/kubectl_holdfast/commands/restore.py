@@ -63,12 +63,13 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
         views = list(deployment.cell.views())
         # Pods that were copied from another namespace see the original cell's leader.
         view = next((view for view in views if view.leader and view.leader.pod is not None), None)
+        source.check_template(stateful_set.container)
         if source.command == "restore":  # `recover` refuses a cell that has a leader
-            preflight.require_restartable_pods(deployment, stateful_set.replicas, view is not None)
-        source.check_before_stopping(stateful_set.container, restore.pod_count)
-        preflight.refuse_external_members(views)
-        if source.command == "restore":
+            # A pod that a failed update has broken needs a corrected manifest, not a replacement.
             preflight.require_proven_template(deployment, view is not None)
+            preflight.require_restartable_pods(deployment, stateful_set.replicas, view is not None)
+        source.check_before_stopping(restore.pod_count)
+        preflight.refuse_external_members(views)
         steps.premise = view.cell if view else ""
         steps.notes += preflight.check_old_cell(deployment, progress, view)
     else:

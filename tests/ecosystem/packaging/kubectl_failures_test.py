@@ -7,7 +7,7 @@ import sys
 
 from kubernetes_guide import block
 from stand_in_kubectl import Rejected
-from stand_in_operator import MANIFEST, NEEDS, PLUGIN, operator_fixture  # noqa: F401
+from stand_in_operator import MANIFEST, NEEDS, PLUGIN, SECURED, operator_fixture  # noqa: F401
 
 pytestmark = NEEDS
 
@@ -186,3 +186,11 @@ def test_after_a_refusal_status_suggests_only_commands_that_get_further(operator
 
     assert operator.interrupt(RESTORE, reaches(operator, "generating"))
     assert advice() == [RESTORE, "abort"]
+
+
+def test_a_pod_that_an_update_kept_from_starting_is_blamed_on_the_manifest(operator):
+    deploy_with_a_backup(operator)
+    operator.apply(SECURED)  # its Secret doesn't exist
+    operator.restart(2)
+    refusal = operator.changes_nothing(RESTORE + " --yes --timeout 1s", status=1).splitlines()[-1]
+    assert suggested(refusal) == ["update"] and "replace" not in refusal
