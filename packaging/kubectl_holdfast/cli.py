@@ -141,8 +141,9 @@ def run(options: argparse.Namespace, deployment: Deployment, outlook: Outlook) -
         "scale": lambda: scale.plan(deployment, options.size),
         "replace": lambda: replace.plan(deployment, options.pod, options.discard_volume),
         "backup": lambda: backup.plan(deployment, options.file),
-        "restore": lambda: restore.plan(deployment, backup_file(), options.longest_ttl,
-                                        options.holders_stopped),
+        "restore": lambda: (restore.plan_without_file(deployment, options.file)
+                            or restore.plan(deployment, backup_file(), options.longest_ttl,
+                                            options.holders_stopped)),
         "recover": lambda: restore.plan(deployment, Survivor(deployment), options.longest_ttl,
                                         options.holders_stopped),
         "abort": lambda: abort.plan(deployment),

@@ -22,6 +22,7 @@ import secrets
 import tempfile
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 from .. import preflight
 from ..cell import View
@@ -40,6 +41,8 @@ from . import abort
 
 SIZE = FIRST_PODS
 READY_S = 45.0  # DNS caches can keep a healthy pod unready for 35 s
+OUTCOME = ("The new cell is running, and all its locks are free. Restart Go, Node and Java "
+           "clients, and repeat any bans and rule changes that the source lacks.")
 
 
 def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
@@ -47,9 +50,10 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
     progress = load_progress(deployment, source, longest_ttl_s)
     progress.file, progress.holders_stopped = source.file, holders_stopped
     progress.refusal, progress.needed_ttl_s = "", 0
+    if progress.phase == STARTING:
+        return plan_start(deployment, progress)
     restore, manifest = Restore(deployment, source, progress), deployment.manifest
-    steps = Plan("The new cell is running, and all its locks are free. Restart Go, Node and Java "
-                 "clients, and repeat any bans and rule changes that the source lacks.")
+    steps = Plan(OUTCOME)
     is_new = progress.applies_manifest and progress.phase == STOPPING
     stateful_set = manifest.stateful_set() if is_new else deployment.cluster.require_stateful_set()
     preflight.require_rights(deployment, applies_manifest=is_new,
@@ -81,27 +85,50 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
     steps.notes += [f"the spare claim {claim_name(index)} needs a pod too, and is kept."
                     for index in deployment.cluster.claims()
                     if index >= max(SIZE, stateful_set.replicas)]
-    needs_edit = manifest.needs_edit(SIZE, steps.notes)
 
-    if progress.phase != STARTING:
-        steps.add(f"set {MAINTENANCE} in {IDS}, and "
-                  + (f"apply {manifest.path}" if is_new else "stop the cell")
-                  + f", so that {restore.pod_count} pods run without daemons", restore.stop, view)
-        if progress.phase != COPYING:
-            steps.add(f"create a new cell of {SIZE} nodes from {source.description}, without "
-                      "leases or locks", restore.generate, view)
-        steps.add(f"copy the new cell to {pod_name(0)} to {pod_name(SIZE - 1)}, beside their files",
-                  restore.copy)
-        steps.add(f"wait until {progress.longest_ttl_s:g}s have passed since the last daemon "
-                  "stopped", restore.wait_for_old_leases)
-        steps.add("move each volume's files to old.*, and put the new ones in their place. After "
-                  "this step, `abort` is impossible", restore.swap)
-    if needs_edit:
+    steps.add(f"set {MAINTENANCE} in {IDS}, and "
+              + (f"apply {manifest.path}" if is_new else "stop the cell")
+              + f", so that {restore.pod_count} pods run without daemons", restore.stop, view)
+    if progress.phase != COPYING:
+        steps.add(f"create a new cell of {SIZE} nodes from {source.description}, without "
+                  "leases or locks", restore.generate, view)
+    steps.add(f"copy the new cell to {pod_name(0)} to {pod_name(SIZE - 1)}, beside their files",
+              restore.copy)
+    steps.add(f"wait until {progress.longest_ttl_s:g}s have passed since the last daemon "
+              "stopped", restore.wait_for_old_leases)
+    steps.add("move each volume's files to old.*, and put the new ones in their place. After "
+              "this step, `abort` is impossible", restore.swap)
+    add_last_steps(deployment, progress, steps)
+    return steps
+
+
+def plan_without_file(deployment: Deployment, file: Path) -> Plan | None:
+    """None unless the backup is missing, and its restore no longer needs it."""
+    progress = deployment.journal.progress()
+    if (progress and (progress.command, progress.phase) == ("restore", STARTING)
+            and progress.file in ("", str(file)) and not file.exists()):
+        return plan_start(deployment, progress)
+    return None
+
+
+def plan_start(deployment: Deployment, progress: Progress) -> Plan:
+    stateful_set = deployment.cluster.require_stateful_set()
+    preflight.require_rights(deployment, applies_manifest=False,
+                             scales=stateful_set.replicas != SIZE)
+    preflight.check_tls(deployment, stateful_set, is_new=False)
+    steps = Plan(OUTCOME, premise=progress.run, notes=[
+        f"resuming in the phase {STARTING}.", *deployment.notes_on_deleted_claims()])
+    add_last_steps(deployment, progress, steps)
+    return steps
+
+
+def add_last_steps(deployment: Deployment, progress: Progress, steps: Plan) -> None:
+    manifest = deployment.manifest
+    if manifest.needs_edit(SIZE, steps.notes):
         steps.add(f"set `replicas: {SIZE}` in {manifest.path}", manifest.set_replicas, SIZE)
-    steps.add(f"start {SIZE} pods as nodes 1 to {SIZE}", restore.start)
+    steps.add(f"start {SIZE} pods as nodes 1 to {SIZE}", Startup(deployment, progress).start)
     steps.add("delete the progress record",
               lambda: deployment.journal.drop(*deployment.journal.keys()))
-    return steps
 
 
 def load_progress(deployment: Deployment, source: Source, longest_ttl_s: float) -> Progress:
@@ -119,7 +146,9 @@ def load_progress(deployment: Deployment, source: Source, longest_ttl_s: float) 
         progress.command, progress.source = source.command, source.identity
         progress.applies_manifest |= stateful_set is None
     elif progress.source != source.identity:
-        raise Failure(f"the unfinished command began with another source ({progress.source})")
+        is_in_the_way = progress.phase == STARTING and progress.file == source.file != ""
+        raise Failure(f"the unfinished command began with another source ({progress.source})"
+                      + (f". It needs no file any more, so rename {source.file}" * is_in_the_way))
     elif stateful_set is None or (progress.phase != STARTING and not in_maintenance):
         raise Failure(f"the unfinished `{progress.command}` can't be resumed, because the "
                       f"StatefulSet or {MAINTENANCE} was removed meanwhile")
@@ -332,7 +361,13 @@ class Restore(Maintenance):
         if not volume.has_exactly(files):
             raise NotYet("its files differ from the generated ones")
 
-    # -- starting ----------------------------------------------------------------------------------
+
+class Startup(Maintenance):
+    """The phase STARTING, which needs no source."""
+
+    def __init__(self, deployment: Deployment, progress: Progress) -> None:
+        super().__init__(deployment, progress.run)
+        self._progress = progress
 
     def start(self) -> None:
         deployment, cluster = self._deployment, self._cluster

@@ -194,3 +194,16 @@ def test_a_pod_that_an_update_kept_from_starting_is_blamed_on_the_manifest(opera
     operator.restart(2)
     refusal = operator.changes_nothing(RESTORE + " --yes --timeout 1s", status=1).splitlines()[-1]
     assert suggested(refusal) == ["update"] and "replace" not in refusal
+
+
+def test_a_restore_that_is_starting_its_cell_finishes_without_the_backup(operator):
+    deploy_with_a_backup(operator)
+    backup = operator.home / "cell.hf"
+    operator.plugin("backup other.hf")
+    assert operator.interrupt(RESTORE, reaches(operator, "starting"))
+    (operator.home / "other.hf").replace(backup)
+    operator.refuses(RESTORE, "rename cell.hf")
+    backup.unlink()
+    operator.refuses("restore other.hf --longest-ttl 1s", "is not a file")
+    operator.plugin(RESTORE + " --yes")
+    assert operator.lockctl("key get stage") == "saved" and not operator.progress()
