@@ -7,8 +7,8 @@ from pathlib import Path
 
 from . import waiting
 from .cell import Cell, View
-from .cluster import IDS, MAINTENANCE, Cluster, pod_name
-from .console import Failure
+from .cluster import IDS, MAINTENANCE, STUCK_POD_ADVICE, Cluster, pod_name
+from .console import Failure, NotYet
 from .diagnosis import advice_without_leader
 from .journal import STOPPING, Journal
 from .kubectl import Kubectl
@@ -38,6 +38,23 @@ class Deployment:
     def wait_until_ready(self, indexes: Iterable[int]) -> None:
         self.wait("the pods to become ready", lambda: self.cluster.check_ready(indexes),
                   "`kubectl describe pod` and `kubectl logs` show more.")
+
+    def conclusive_views(self) -> list[View]:
+        """The pods' views, once a failed `kubectl exec` can't be hiding a leader.
+
+        An unready pod is skipped while others can be asked, because its machine may be dead.
+        """
+        def ask() -> list[View]:
+            views, errors = list(self.cell.views()), self.cell.exec_errors
+            if errors and not any(view.leader for view in views):
+                running = {index: pod for index, pod in self.cluster.pods().items()
+                           if pod.is_running}
+                for index, pod in running.items():
+                    if index in errors and (pod.is_ready or running.keys() <= errors.keys()):
+                        raise NotYet(errors[index])
+            return views
+
+        return self.wait("the pods to show whether the cell has a leader", ask, STUCK_POD_ADVICE)
 
     def settle_with_leader(self, attempt: Callable[[], T]) -> T:
         try:

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
-
 from .cell import Refused, View
 from .cluster import IDS, MAINTENANCE, NAME, TLS, Claim, Container, Pod, StatefulSet, claim_name
 from .console import Failure, NotYet
 from .deployment import Deployment
 from .diagnosis import scale_up_advice
-from .holders import require_covered
+from .holders import Delay, Holder, require_covered
 from .journal import JOURNAL, Progress
+from .kubectl import Unreachable
 from .lease import LEASE
 from .tls import require_secret
-from .volume import Volume
+from .volume import ScriptFailed, Volume
 from .waiting import GaveUp
 
 
@@ -59,13 +58,21 @@ def describe_old_image(container: Container, advice: str) -> str:
 
 def check_image(deployment: Deployment, template: Container) -> None:
     """The pods restart with the template's image. If none runs it yet, a new pod is asked later."""
-    pods = deployment.cluster.pods()
-    for index in sorted(pods, key=lambda index: not pods[index].is_ready):
-        if pods[index].is_running and pods[index].container.image == template.image:
-            with contextlib.suppress(NotYet):
-                if Volume(deployment.kubectl, index, deployment.timeout_s).can_restore():
-                    return
-                raise Failure(describe_old_image(template, deployment.advice_on_applying()))
+    def check() -> None:
+        pods, errors = deployment.cluster.pods(), []
+        for index in sorted(pods, key=lambda index: not pods[index].is_ready):
+            if pods[index].is_running and pods[index].container.image == template.image:
+                try:
+                    if Volume(deployment.kubectl, index, deployment.timeout_s).can_restore():
+                        return
+                    raise Failure(describe_old_image(template, deployment.advice_on_applying()))
+                except (Unreachable, ScriptFailed) as error:
+                    if pods[index].is_ready and isinstance(error, Unreachable):
+                        errors.append(error)
+        if errors:
+            raise errors[0]
+
+    deployment.wait("a pod to show its lockctl's options", check)
 
 
 def check_tls(deployment: Deployment, stateful_set: StatefulSet, is_new: bool) -> None:
@@ -110,11 +117,22 @@ def check_old_cell(deployment: Deployment, progress: Progress, view: View | None
                 ("if a majority of this cell's volumes is intact, start their pods instead, which "
                  f"loses no data. {scale_up_advice(deployment.cluster)}").rstrip()]
     assert view.leader and view.leader.pod is not None
-    try:
-        count, holders = deployment.cell.leases(view.leader.pod)
-    except (NotYet, Refused) as error:  # a broken cell must not prevent its own replacement
+    leader = view.leader.pod
+
+    def read() -> tuple[int, list[Holder | Delay]] | Failure:
+        """lockctl does its own retries, so only a failure of kubectl needs one here."""
+        try:
+            return deployment.cell.leases(leader)
+        except Unreachable:
+            raise
+        except (NotYet, Refused) as error:  # a broken cell must not prevent its own replacement
+            return error
+
+    found = deployment.wait("the cell's leases", read)
+    if isinstance(found, Failure):
         return [f"cell {view.cell} has a leader, but its leases can be checked only after it has "
-                f"stopped: {error}"]
+                f"stopped, and its running lock-delays not at all: {found}"]
+    count, holders = found
     if not progress.holders_stopped:
         require_covered(holders, progress.longest_ttl_s)
     return [f"cell {view.cell} is working: it has a leader and {count} leases. Its holders "

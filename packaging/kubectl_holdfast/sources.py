@@ -164,7 +164,7 @@ class Survivor:
 
     def _refuse_leader(self, pod_count: int) -> bool:
         """Returns whether any daemon runs, and so could still be elected."""
-        views = {view.pod: view for view in self._deployment.cell.views()}
+        views = {view.pod: view for view in self._deployment.conclusive_views()}
         for view in views.values():
             # Pods that were copied from another namespace see the original cell's leader.
             if view.leader and (view.leader.pod is not None or view.leader.is_external):

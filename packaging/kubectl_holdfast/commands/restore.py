@@ -64,7 +64,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
         preflight.check_template(deployment, stateful_set, is_new)
         preflight.check_image(deployment, stateful_set.container)
         preflight.check_tls(deployment, stateful_set, is_new)
-        views = list(deployment.cell.views())
+        views = deployment.conclusive_views()
         # Pods that were copied from another namespace see the original cell's leader.
         view = next((view for view in views if view.leader and view.leader.pod is not None), None)
         source.check_template(stateful_set.container)

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import math
 import re
 import sys
 
@@ -207,3 +208,25 @@ def test_a_restore_that_is_starting_its_cell_finishes_without_the_backup(operato
     operator.refuses("restore other.hf --longest-ttl 1s", "is not a file")
     operator.plugin(RESTORE + " --yes")
     assert operator.lockctl("key get stage") == "saved" and not operator.progress()
+
+
+def test_a_failed_exec_neither_hides_the_leader_nor_skips_the_check_of_its_leases(operator):
+    def fail(word, times):
+        calls = itertools.count()
+
+        def before(call):
+            if word in call.command and next(calls) < times:
+                raise Rejected("error: unable to upgrade connection: EOF")
+
+        operator.kubectl.before = before
+
+    deploy_with_a_backup(operator)
+    operator.lockctl("acquire job --ttl 15m")
+    for word in "sql", "members":
+        fail(word, 3)
+        operator.refuses(RESTORE, "--longest-ttl 900s")
+    fail("members", 6)
+    operator.refuses("recover --longest-ttl 1s", "needs no recovery")
+    for word in "--help", "members", "sql":
+        fail(word, math.inf)
+        operator.refuses("restore cell.hf --longest-ttl 1h --timeout 1ms", "upgrade connection")
