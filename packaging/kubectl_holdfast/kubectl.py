@@ -40,7 +40,7 @@ class Unreachable(NotYet):
 
 
 class RequestFailed(Failure):
-    """A call of kubectl has failed, for a reason other than missing rights."""
+    """A call of kubectl has failed, for a reason other than missing rights or credentials."""
 
 
 @contextlib.contextmanager
@@ -53,8 +53,13 @@ def running(name: str, timeout_s: float) -> Iterator[None]:
         raise Failure(f"can't run kubectl: {error.strerror}. Is it on PATH?") from None
 
 
+def is_denied(stderr: bytes) -> bool:
+    return any(text in stderr
+               for text in (b"(Forbidden)", b"(Unauthorized)", b"You must be logged in"))
+
+
 def failure_of(arguments: Sequence[str], stderr: bytes) -> Failure:
-    kind = Failure if b"(Forbidden)" in stderr else RequestFailed
+    kind = Failure if is_denied(stderr) else RequestFailed
     return kind(f"`kubectl {' '.join(arguments[:2])}` failed: {one_line(stderr)}")
 
 
@@ -128,7 +133,7 @@ class Kubectl:
             errors.seek(0)
             stderr = errors.read()
         if transfer.status is None:
-            kind = Failure if b"(Forbidden)" in stderr else Unreachable
+            kind = Failure if is_denied(stderr) else Unreachable
             raise kind(f"`kubectl exec {pod}` failed: "
                        + (one_line(stderr) if process.returncode else "its output is incomplete"))
         return subprocess.CompletedProcess(words, transfer.status, output.getvalue(), stderr)

@@ -14,7 +14,7 @@ from .journal import ABORTED, ABORTING, COPYING, GENERATING, STARTING, STOPPING,
 from .volume import Volume
 
 STATES = {
-    STOPPING: "the old cell may be stopped, and its data is unchanged",
+    STOPPING: "the old cell may have been stopped, and its data is unchanged",
     GENERATING: "the old cell is stopped, and its data is unchanged",
     COPYING: "the old cell is stopped, and its files are being moved to old.*",
     STARTING: "the volumes have the new cell, which may be running, and the old one is in old.*",

@@ -274,11 +274,13 @@ class Restore(Maintenance):
                                      lambda: self._source.choose_stage(self.volumes, found))
 
     def _read_volumes(self, view: View | None) -> dict[Volume, Contents]:
-        """If the cell had a leader, the other volumes could add only leases that have ended."""
-        found = {}
-        for volume in self.volumes:
-            if view and view.leader and view.leader.pod != volume.index:
-                continue
+        """A leader's volume suffices: the others could add only leases that have expired or been
+        closed."""
+        leader = view.leader.pod if view and view.leader else None
+        found: dict[Volume, Contents] = {}
+        for volume in sorted(self.volumes, key=lambda volume: volume.index != leader):
+            if any(each.index == leader for each in found):
+                break
             try:
                 contents = self.on(volume, "show its data", volume.contents)
             except (Unusable, NoSpace) as error:
@@ -387,8 +389,11 @@ class Startup(Maintenance):
         try:
             wait("the pods to become ready", self._check_pods, min(deployment.timeout_s, READY_S))
         except GaveUp as error:
-            say(f"warning: {error} The new cell works, but may be unable to spare a node. Repair "
-                "that pod, or use `kubectl holdfast replace`.")
+            say(f"warning: {error} The new cell works, but may be unable to spare a node.")
+            ready = {index for index, pod in cluster.pods().items() if pod.is_ready}
+            for name in (pod_name(index) for index in range(SIZE) if index not in ready):
+                say(f"  Repair {name}. If it has lost its volume, run `kubectl holdfast replace "
+                    f"{name}`.")
         if self.pod_count > SIZE:
             say(f"  the claims from {pod_name(SIZE)} on are kept, with their files in old.*")
 

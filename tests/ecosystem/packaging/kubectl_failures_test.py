@@ -73,6 +73,7 @@ def test_a_restore_finishes_with_a_corrected_manifest_although_one_pod_stays_dow
         assert "start over" not in output and suggested(output) == [RESTORE]
     output = operator.plugin(RESTORE + " --yes --timeout 3s")
     assert re.search("^warning: .*holdfast-2 is Terminating", output, re.MULTILINE)
+    assert suggested(output)[-1] == "replace holdfast-2"
     operator.changes_nothing("replace holdfast-2 --discard-volume --dry-run --timeout 1s")
 
 
@@ -163,7 +164,7 @@ def test_the_guide_restores_the_old_files_after_a_wrong_restore(operator):
         found = re.findall(r"^(holdfast-\d)\n.*\n(old\.\S+) +\d+ +(\d+)", follow(0), re.MULTILINE)
         assert len(found) == 3
         pod, old, _ = max(found, key=lambda row: int(row[2]))
-        assert "WARNING" not in follow(1, pod=pod, old=old)
+        assert "WARNING" not in follow(2, pod=pod, old=old)
     assert operator.lockctl("key get stage") == "latest"
     assert int(json.loads(operator.lockctl("-o json acquire job"))["token"]) > token
     assert not list(operator.cluster.directory.glob("*/restoring.*"))
@@ -230,3 +231,28 @@ def test_a_failed_exec_neither_hides_the_leader_nor_skips_the_check_of_its_lease
     for word in "--help", "members", "sql":
         fail(word, math.inf)
         operator.refuses("restore cell.hf --longest-ttl 1h --timeout 1ms", "upgrade connection")
+
+
+def test_rejected_credentials_are_not_retried(operator):
+    def before(call):
+        if call.verb != "config":
+            raise Rejected("error: You must be logged in to the server (Unauthorized)")
+
+    operator.kubectl.before = before
+    output = operator.plugin("status --timeout 1s", status=1)
+    assert "Unauthorized" in output and "waiting" not in output
+
+
+def test_the_other_volumes_show_the_leases_if_the_leaders_is_unreadable(operator):
+    def before(call):
+        if call.created == "holdfast-progress":  # the leader's leases have been checked
+            operator.lockctl("acquire job --ttl 15m")
+        if "rm -rf restoring.*" in " ".join(call.command):
+            for file in operator.volume(leader).glob("state*"):
+                file.unlink()
+
+    deploy_with_a_backup(operator)
+    leader = operator.view()["leader"] - 1
+    operator.kubectl.before = before
+    output = operator.plugin(RESTORE + " --yes", status=1)
+    assert f"holdfast-{leader} is skipped" in output and "--longest-ttl 900s" in output
