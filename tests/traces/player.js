@@ -25,7 +25,7 @@ const { setImmediate: setRealImmediate } = timers;
 let alarms = []; // sorted by time
 
 Date.now = () => CLOCK_ORIGIN_MS + atMs;
-Object.defineProperty(performance, "now", { value: Date.now }); // read-only in Node 18
+Object.defineProperty(performance, "now", { value: Date.now });
 Math.random = () => 1;
 timers.setImmediate = (ring) => setTimeout(ring, 0);
 timers.setTimeout = global.setTimeout = (ring, ms) => {

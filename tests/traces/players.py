@@ -69,7 +69,7 @@ def build_java(directory):
 # Each builds in an empty directory, and returns the player's command line.
 BUILDERS = {"go": build_go, "node": build_node, "java": build_java}
 # The command that prints each toolchain's version, and the oldest version that its client supports.
-TOOLCHAINS = {"go": ("go version", (1, 19)), "node": ("node --version", (18,)),
+TOOLCHAINS = {"go": ("go version", (1, 19)), "node": ("node --version", (26,)),
               "java": ("javac -version", (17,))}
 
 

@@ -1,7 +1,6 @@
 // The TLS context, which is reloaded when its PEM files change.
 "use strict";
 
-const { Buffer } = require("node:buffer");
 const { X509Certificate } = require("node:crypto");
 const { readFileSync } = require("node:fs");
 const { createSecureContext } = require("node:tls");
@@ -12,8 +11,6 @@ const { keyExchangeGroups } = require("./groups.js");
 const REREAD_EVERY_MS = 1000;
 const ROLES = ["CA", "certificate", "key"];
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
-// OpenSSL's trust settings in DER, as `openssl x509 -addtrust serverAuth` appends them.
-const TRUSTED_FOR_SERVERS = Buffer.from("300c300a06082b06010505070301", "hex");
 
 /**
  * @param {string} path
@@ -41,31 +38,6 @@ function pemOf(source, role) {
   const text = typeof source !== "string" ? new TextDecoder().decode(source)
     : source.includes("-----BEGIN") ? source : readFile(source, role);
   return text.replace(/\uFEFF/g, "");
-}
-
-/** @param {string} pem */
-function intermediateIn(pem) {
-  try {
-    const { subject, issuer, raw } = new X509Certificate(pem);
-    return subject === issuer ? undefined : raw;
-  } catch {
-    return undefined; // a damaged certificate must not invalidate the others
-  }
-}
-
-/**
- * Marks intermediate CAs as trusted, because OpenSSL ends a chain only at a root or at a marked
- * certificate. Node 18 has no `allowPartialTrustChain`.
- * @param {string} ca
- */
-function trustIntermediates(ca) {
-  return ca.replace(CERTIFICATE, (pem) => {
-    const der = intermediateIn(pem);
-    if (!der) return pem;
-    const marked = Buffer.concat([der, TRUSTED_FOR_SERVERS]);
-    const lines = marked.toString("base64").replace(/.{1,64}/g, "$&\n");
-    return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----`;
-  });
 }
 
 /**
@@ -121,8 +93,9 @@ class Credentials {
     // createSecureContext() would ignore an empty file, and accept any text as a CA.
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");
+    // With a partial chain, the CA may be an intermediate one.
     this._context = createSecureContext(
-      { ca: ca && trustIntermediates(ca), cert, key, ecdhCurve: keyExchangeGroups() });
+      { ca, allowPartialTrustChain: Boolean(ca), cert, key, ecdhCurve: keyExchangeGroups() });
     [this._contents, this._cert] = [contents, cert || ""];
   }
 }

@@ -211,14 +211,6 @@ def test_disposal_releases_a_grant_reports_its_loss_once_and_closes_a_client(run
         assert(!left.held && await connect(CELL).tryLock("disposed"));""")
 
 
-def test_the_package_defines_the_disposal_symbol_where_node_lacks_it(commands):
-    installed.run("node", "-e", """globalThis.Symbol = { for: Symbol.for };
-      const client = require("holdfast").connect("localhost");
-      require("node:assert").equal(typeof client[Symbol.for("nodejs.asyncDispose")], "function");
-      require("node:assert").equal(Symbol.asyncDispose, Symbol.for("nodejs.asyncDispose"));""",
-                  cwd=commands("node")[0][1].parent)
-
-
 @pytest.mark.parametrize("use", [
     "const fake: Omit<Grant, Extract<keyof Grant, string>> = {};",
     """declare global { interface SymbolConstructor { readonly asyncDispose: unique symbol } }

@@ -10,8 +10,7 @@ import pytest
 from cell import ROOT
 from environment import IS_LONG
 
-NEEDS = {"newest-runtimes": "micromamba, mamba or conda", "jdk26": "Debian's apt, as root",
-         "oldest-node": "micromamba, mamba or conda"}
+NEEDS = {"newest-runtimes": "micromamba, mamba or conda", "jdk26": "Debian's apt, as root"}
 # The shared directory has builds by the system's compilers.
 NOT_INHERITED = {"GOROOT", "HOLDFAST_LONG", "HOLDFAST_SHARED_DIR", "JAVA_HOME"}
 
