@@ -8,7 +8,7 @@ dependencies:
   - binutils>=2.40
   - ccache>=4.7
   - cmake>=3.25  # only its files tell Meson where toml++ is
-  - gxx=14
+  - gxx=16
   - meson>=1.0
   - ninja>=1.11
   - pkg-config>=0.29

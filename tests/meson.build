@@ -63,7 +63,6 @@ endforeach
 suite_instead = {
   'tests/ecosystem/packages/java_virtual_threads_test.py': 'long',
   'tests/ecosystem/packages/newest_runtimes_test.py': 'long',
-  'tests/ecosystem/packages/oldest_node_test.py': 'long',
   'tests/model/leases_test.py': 'long',
   'tests/sim/compilers_test.py': 'long',
   'tests/sim/seeds.cc, fresh ones': 'long',
@@ -77,7 +76,7 @@ suite_instead = {
   'tests/traces/traces_test.py, all players': 'rest',
 }
 # Torture judges how soon a dead client's lease is gone. The others build with all the free memory.
-alone = ['torture', 'compilers_test.py', 'conda_test.py', 'debian13_test.py', 'fresh_root_test.py',
+alone = ['torture', 'compilers_test.py', 'conda_test.py', 'debian14_test.py', 'fresh_root_test.py',
   'portable_test.py']
 slow = ['bench', 'ecosystem', 'faults', 'fuzz', 'lint', 'long', 'rest']
 usual_timeout = get_option('quick') ? 240 : 1200

@@ -35,7 +35,7 @@ is_static = wants_static.allowed() and cpp.links('''
   #include <uv.h>
   void serve(capnp::Capability::Client served) { capnp::TwoPartyServer server(served); }
   int main() { return SSL_new(0) || sqlite3_initialize() || utf8proc_version() || uv_default_loop(); }
-  ''', dependencies: linked, name: 'the archives of the libraries')
+  ''', args: capnp_fix, dependencies: linked, name: 'the archives of the libraries')
 assert(is_static or not wants_static.enabled(), 'static_lockctl needs the libraries as archives')
 lockctl_objects = []
 if is_static

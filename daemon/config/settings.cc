@@ -167,10 +167,9 @@ GivenSettings read_environment(const char* const* environment, std::string& conf
     std::string value(equals == std::string_view::npos ? "" : variable.substr(equals + 1));
     auto found = std::ranges::find(names, name);
     // Kubernetes sets these in every pod beside a Service whose name is or begins with "holdfastd".
-    const bool is_of_service = name.ends_with("_SERVICE_HOST") ||
-                               name.find("_SERVICE_PORT") != name.npos ||
-                               name.find("_PORT_") != name.npos ||
-                               (name.ends_with("_PORT") && value.find("://") != value.npos);
+    const bool is_of_service = name.ends_with("_SERVICE_HOST") || name.contains("_SERVICE_PORT") ||
+                               name.contains("_PORT_") ||
+                               (name.ends_with("_PORT") && value.contains("://"));
     if (is_of_service) continue;
     if (found == names.end()) {
       problems.push_back(

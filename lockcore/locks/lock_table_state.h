@@ -114,7 +114,7 @@ struct LockTable::State {
                   std::string note);
   // For the history of a hold or lease that the caller ends: the event's owner is the holder.
   std::string with_proven_name(const std::string& note) const;
-  static bool mimics_proof(const std::string& note) { return note.find("[proven") != note.npos; }
+  static bool mimics_proof(const std::string& note) { return note.contains("[proven"); }
 
   // -- access.cc ---------------------------------------------------------------------------------
   void note_refusal(const base::Principal& who, const base::Error& refusal);

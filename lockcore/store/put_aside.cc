@@ -23,7 +23,7 @@ struct Note {
 
 // Whether the file belongs to one of the databases, or has a similar name.
 bool is_of_cell(const std::string& name) {
-  return name.find('/') == std::string::npos &&
+  return !name.contains('/') &&
          (name.starts_with("log.") || name.starts_with("state.") || name.starts_with("state-"));
 }
 
@@ -67,7 +67,7 @@ std::optional<Note> read_note(const std::string& dir, FileSystem& files) {
     const auto read = std::from_chars(begin, end, note.given_out.value);
     note.folder = text.substr(folder + kFolder.size());
     note.folder.pop_back();
-    const bool is_name = !note.folder.empty() && note.folder.find('/') == std::string::npos;
+    const bool is_name = !note.folder.empty() && !note.folder.contains('/');
     if (read.ec == std::errc() && read.ptr == end && is_name) return note;
   }
   throw StoreError(

@@ -21,7 +21,7 @@ prepare_sysroot() {
   logged "$sysroot.log" portable sysroot.py "$1" "$sysroot" "$(count_jobs)" || exit
   # CI doesn't compile with these flags or for arm64, so it can't keep them free of warnings.
   bundled_options=("--$kind-file=$sysroot/meson.ini" -Dbundled=true -Dstatic_lockctl=enabled
-    -Dwerror=false)
+    -Ddistribution_gcc=true -Dwerror=false)
 }
 
 # pack_directory NAME: of $staged. Only the files' names and contents reach the tarball.

@@ -178,7 +178,7 @@ class ClangTidy:
         for entry in json.loads((self.build / "compile_commands.json").read_text("utf-8")):
             arguments = shlex.split(entry["command"])
             flags = [word for before, word in zip(arguments, arguments[1:])
-                     if word.startswith(("-I", "-D", "-i", "-std")) or before == "-include"]
+                     if word.startswith(("-I", "-D", "-i")) or before == "-include"]
             source = self.build / entry["file"]
             together = "-unity" in entry["file"]
             for path in (re.findall("#include<(.*)>", source.read_text("utf-8")) if together
@@ -206,15 +206,16 @@ class ClangTidy:
                                    for path in paths), "utf-8")
         try:
             output = run("clang-tidy", "--quiet", f"--config-file={ROOT / '.clang-tidy'}", program,
-                         "--", "-x", "c++", *flags, "-Wno-everything", f"-I{self.build}",
-                         f"-working-directory={self.build}", complains_with=1)
+                         "--", "-x", "c++", *flags, "-std=c++2b", "-Wno-everything",
+                         f"-I{self.build}", f"-working-directory={self.build}", complains_with=1)
         finally:
             program.unlink()
         return list(complaints_in(output, self.build))
 
     def compile_alone(self, files: list[str]) -> Iterator[Complaint]:
-        """Compiled together, a file may lean on another one's includes. In build/quick it can't."""
-        compiler = ["ccache", "c++"] if shutil.which("ccache") else ["c++"]
+        """Compiled together, a file may lean on another one's includes. In build/quick it can't.
+        This uses Debian's own compiler, which must be able to build the release files."""
+        compiler = [*(["ccache"] if shutil.which("ccache") else []), "/usr/bin/g++", "-std=c++23"]
 
         def check(path: str) -> str:
             return run("env", "-C", self.build, *compiler, "-fsyntax-only", "-w",

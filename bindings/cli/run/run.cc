@@ -97,9 +97,7 @@ Variables lock_variables(const RunOptions& options, const Acquisition& acquisiti
 // A cell below feature level 5 gives no numbers, and none does to a very large grant. Jobs that
 // took the missing variable for their number would all use the same device.
 void require_numbers_if_named(const Context& context, const Acquisition& acquisition) {
-  const auto names_them = [](const std::string& word) {
-    return word.find(kPermitNumbers) != std::string::npos;
-  };
+  const auto names_them = [](const std::string& word) { return word.contains(kPermitNumbers); };
   if (!acquisition.permit_numbers().empty()) return;
   if (std::ranges::none_of(context.command, names_them)) return;
   throw Failure(

@@ -48,7 +48,7 @@ struct InitOptions {
 void check_folder_names(const InitOptions& options, const Founders& founders) {
   const std::string& admin = options.admin;
   check_client_name("--admin", admin);
-  if (admin.find('/') != admin.npos || admin.starts_with('.') || admin.starts_with('-')) {
+  if (admin.contains('/') || admin.starts_with('.') || admin.starts_with('-')) {
     throw UsageError(
         fmt::format("--admin: '{}' is also used as a directory name, so it "
                     "can't contain a slash, or begin with . or -",
@@ -123,7 +123,7 @@ void write_cell_folders(const InitOptions& options, const Founders& founders) {
 std::string shell_word(const std::string& text) {
   const auto is_plain = [](char c) {
     return std::isalnum(static_cast<unsigned char>(c)) != 0 ||
-           std::string_view("@=:,./_-").find(c) != std::string_view::npos;
+           std::string_view("@=:,./_-").contains(c);
   };
   if (std::ranges::all_of(text, is_plain)) return text;
   std::string word = "'";
@@ -141,7 +141,7 @@ std::vector<std::string> starting_commands(const InitOptions& options, const Fou
           "holdfastd --config {0}/holdfastd.toml --data-dir {0}/data 2>{0}/log &", folder));
       continue;
     }
-    const std::string target = host.find(':') == host.npos ? host : "[" + host + "]";
+    const std::string target = !host.contains(':') ? host : "[" + host + "]";
     commands.push_back(fmt::format("scp -r {} {}", folder, shell_word("root@" + target + ":")));
     commands.push_back(fmt::format("ssh root@{0} sh {0}/install.sh", host));
   }

@@ -33,9 +33,9 @@ bool is_broken_pin(std::string_view word) {
 
 bool has_scheme_or_port(std::string_view word) {
   if (word.starts_with("unix:") || word.starts_with("cell:")) return true;
-  if (word.find("://") != word.npos) return true;
+  if (word.contains("://")) return true;
   const size_t colon = word.rfind(':');
-  return colon != word.npos && word.find('/') == word.npos && is_digits(word.substr(colon + 1));
+  return colon != word.npos && !word.contains('/') && is_digits(word.substr(colon + 1));
 }
 
 // Returns the ID if the text begins with "cell ID" or "cell=ID", as pasted from the web console.
@@ -98,7 +98,7 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
   }
   // A valid "cell ID" or "cell=ID" never gets here, because split_endpoints() rewrites it.
   if (is_broken_pin(text)) return refuse(kCellIdAdvice);
-  if (text.find('@') != text.npos) {
+  if (text.contains('@')) {
     why = "an endpoint must not contain a user or password: clients authenticate with certificates";
     return std::nullopt;
   }
@@ -109,7 +109,7 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
   } else if (remove_scheme(text, "https://")) {
     given.scheme = GivenEndpoint::Scheme::kHttps;
     default_port = 443;
-  } else if (text.find("://") != text.npos) {
+  } else if (text.contains("://")) {
     return refuse("write HOST:PORT, http://HOST:PORT, https://HOST:PORT or unix:PATH");
   }
   if (text.ends_with('/')) text.remove_suffix(1);

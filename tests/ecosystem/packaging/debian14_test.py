@@ -1,7 +1,7 @@
-"""The README's commands in a fresh Debian 13: a first lock, the tests, the packages and the wheel.
+"""The README's commands in a fresh Debian 14: a first lock, the tests, the packages and the wheel.
 And its programs, which have Cap'n Proto 1, in one cell with those of this build.
 
-It needs root, the Debian mirror, and HOLDFAST_LONG=1: ./dev test --long debian13_test.py
+It needs root, the Debian mirror, and HOLDFAST_LONG=1: ./dev test --long debian14_test.py
 """
 
 import os
@@ -34,7 +34,7 @@ HOURS = 2 * 3600
 @pytest.fixture(name="root", scope="module")
 def fixture_root(tmp_path_factory):
     """It has the last commit in /holdfast, and no network."""
-    root = Root(tmp_path_factory.mktemp("debian13"), suite="trixie")
+    root = Root(tmp_path_factory.mktemp("debian14"), suite="forky")
     run("git", "clone", "--no-local", ROOT, root.path / "holdfast")
     root.download(f"{PACKAGES} {BALANCERS}")
     # ./dev runs `apt-get download` in build/tools, which needs no network if the file is there.
