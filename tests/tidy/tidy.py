@@ -153,8 +153,8 @@ class Tidy:
         for path in self.text:
             if path.endswith(".cc") and not self.named_in_build(path):
                 self.complain(path, 1, "dead: no meson.build names it")
-            if path.endswith(".h") and not any(path == i or path.endswith("/" + i)
-                                               for i in included):
+            if path.endswith(".h") and f"'{path}'" not in self.text.get("meson.build", "") and (
+                    not any(path == i or path.endswith("/" + i) for i in included)):
                 self.complain(path, 1, "dead: nothing includes it")
 
     def check_linked_headers(self):

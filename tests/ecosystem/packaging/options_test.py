@@ -41,6 +41,16 @@ def test_missing_libraries_are_named_by_their_debian_packages(tmp_path):
     assert "libuv1-dev" in packages.split() and "libspdlog-dev" not in packages.split()
 
 
+def test_an_older_gcc_is_accepted_only_for_a_distributions_packages(tmp_path):
+    if int(run("/usr/bin/g++", "-dumpversion").split(".")[0]) >= 16:
+        pytest.skip("this system's own GCC is recent")
+    options = "-Ddaemon=false", "-Dpython=false", "-Dquick=true"
+    done = configure(tmp_path / "plain", *options, CXX="/usr/bin/g++")
+    assert done.returncode != 0 and "compiler is too old: Holdfast needs GCC 16" in done.stdout
+    done = configure(tmp_path / "packaged", *options, "-Ddistribution_gcc=true", CXX="/usr/bin/g++")
+    assert done.returncode == 0, done.stdout
+
+
 def configure_with_capnp(version, folder):
     """The installed Cap'n Proto claims to have this version."""
     for name in "capnp", "capnp-rpc", "kj", "kj-async":
@@ -52,12 +62,13 @@ def configure_with_capnp(version, folder):
                      PKG_CONFIG_PATH=str(folder))
 
 
-@pytest.mark.parametrize("version, has_workaround", [("0.9.2", False), ("1.1.0", True)])
-def test_the_exit_workaround_is_compiled_only_for_capnp_1(tmp_path, version, has_workaround):
+@pytest.mark.parametrize("version, is_1", [("0.9.2", False), ("1.1.0", True)])
+def test_each_major_version_of_capnp_gets_only_its_own_workaround(tmp_path, version, is_1):
     done = configure_with_capnp(version, tmp_path)
     assert done.returncode == 0, done.stdout
     commands = (tmp_path / "build/compile_commands.json").read_text(encoding="utf-8")
-    assert "at_exit.cc" in commands and ("capnp1_exit.cc" in commands) == has_workaround
+    assert "at_exit.cc" in commands and ("capnp1_exit.cc" in commands) == is_1
+    assert ("capnp0_operators.h" in commands) != is_1
 
 
 @pytest.mark.parametrize("version", ["2.0-dev", "10.0.0"])

@@ -179,7 +179,10 @@ TEST_CASE("library: held() doesn't take a successor's grant for the caller's los
   Lock lock = session.lock("a");
   auto mine = lock.acquire_async().get();
   CHECK(lock.held());
-  cell.force_release("a", mine->token(), "it hangs");
+  std::promise<bool> forced;
+  cell.force_release_async("a", mine->token(), "it hangs",
+                           [&](const Error* error) { forced.set_value(!error); });
+  REQUIRE(forced.get_future().get());
   session.renew();
   REQUIRE(until([&] { return !mine->held(); }));
   auto theirs = Background<AcquireResult<Grant>>([&] { return lock.acquire(); }).get();
