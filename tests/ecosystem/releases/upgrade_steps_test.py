@@ -79,9 +79,10 @@ def test_a_plaintext_cell_keeps_its_locks(release, follows_steps):
 
 
 def test_after_a_rollback_a_forced_cell_waits_until_the_operator_ends_the_wait(release):
-    with Cell(nodes=1, start=False) as cell:
+    with Cell(start=False) as cell:
         start_at_previous_level(cell)
-        assert cell.stop(1) == 0
+        for i in cell.nodes:
+            assert cell.stop(i) == 0
         cell.start(1, args=["--force-new-cell", "--longest-ttl", "1h"])
         cell.wait_leader()
         install(cell, 1, release / DAEMON)
