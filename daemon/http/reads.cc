@@ -60,6 +60,11 @@ Instead write_page(JsonWriter& out, List list, bool more, Convert convert) {
   return std::nullopt;
 }
 
+// A leader of release 0.9.0 sends no version.
+void write_rules_version(JsonWriter& out, uint64_t version) {
+  if (version != 0) out.large("rulesVersion", version);
+}
+
 uint32_t limit_in(const Query& query) {
   const uint64_t most = base::kMaxListedRows;
   return static_cast<uint32_t>(std::min(query.number("limit", 1).value_or(most), most));
@@ -264,6 +269,7 @@ kj::Promise<Outcome> get_keys(Exchange& exchange) {
       [listing](wire::Cell::Client& cell) { return listing.fill(cell.keysRequest()); },
       [](JsonWriter& out, const auto& results) {
         out.large("revision", results.getRevision());
+        write_rules_version(out, results.getRulesVersion());
         return write_page(out, results.getKeys(), results.getMore(), key_in);
       });
 }
@@ -314,8 +320,9 @@ kj::Promise<Outcome> get_events(Exchange& exchange) {
       },
       [](JsonWriter& out, const auto& results) {
         const bool more = results.getUpto() < results.getRevision();
-        return write_page(out.large("upto", results.getUpto()), results.getEvents(), more,
-                          rpc::event_info);
+        out.large("upto", results.getUpto());
+        write_rules_version(out, results.getRulesVersion());
+        return write_page(out, results.getEvents(), more, rpc::event_info);
       });
 }
 

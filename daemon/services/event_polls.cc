@@ -66,7 +66,7 @@ bool EventPolls::look(const locks::LockTable& table, base::Instant now) {
       take_all();  // events went by that aren't in memory: a snapshot was installed
     } else {
       table.visit_events(seen_, [this](const base::EventRow& event) {
-        find_due(event.name);
+        locks::changes_rules(event) ? take_all() : find_due(event.name);
         return !polls_.empty();
       });
     }

@@ -30,8 +30,9 @@ class EventPoll {
 
 class EventPolls {
  public:
-  // Until an event comes whose name is `name` (not exact: begins with it), or until `until`.
-  // Everything through the revision of the last look() has been looked at.
+  // Until an event comes whose name is `name` (not exact: begins with it), until the access rules
+  // change, or until `until`. Everything through the revision of the last look() has been looked
+  // at.
   void wait(EventPoll& poll, std::string name, bool exact, base::Instant until);
   void forget(EventPoll& poll);  // does nothing if it doesn't wait
   // For on_due(): no event through this revision was one that the poll waited for.

@@ -35,7 +35,7 @@ bool Reader::may_see(const base::EventRow& event) const {
     const std::string_view cause = event.cause;
     // Only administrators see quota events, because a quota's name may be a user's identity.
     if (cause.starts_with("quota")) return false;
-    if (cause.starts_with("rule") || cause == "refused")
+    if (locks::changes_rules(event) || cause == "refused")
       return rights_.may(Right::kAdmin, event.name);
     return rights_.may_read(event.name);
   }

@@ -33,6 +33,10 @@ class Reader {
   locks::Refusal refuse_name(std::string_view name) const {
     return locks::first_of(locks::validate_name(name), rights_.refuse(base::Right::kRead, name));
   }
+  // A9: a page that can never have an item is rejected, because it would look like an empty prefix.
+  locks::Refusal refuse_prefix(std::string_view prefix) const {
+    return locks::first_of(locks::validate_prefix(prefix), rights_.refuse_prefix(prefix));
+  }
   locks::Refusal refuse_unless_admin() const {
     return locks::first_of(refuse_list(), rights_.refuse(base::Right::kAdmin, ""));
   }

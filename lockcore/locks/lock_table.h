@@ -147,6 +147,8 @@ class LockTable {
 
   // -- rights ------------------------------------------------------------------------------------
   const RuleTable& rules() const;  // they count while meta().rules_enabled
+  // Changes with the rules, and when they are enabled or disabled. Never 0, and below 2^63.
+  uint64_t rules_version() const;
   Rights rights_of(const base::Principal& who) const;
   Refusal refuse_renewal(base::LeaseId id, const base::Principal& by) const;
   // A11: the command names a lease of another name, and its caller's certificate has expired.

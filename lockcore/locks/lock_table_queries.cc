@@ -29,6 +29,10 @@ const RuleTable& LockTable::rules() const {
   return state_->rules;
 }
 
+uint64_t LockTable::rules_version() const {
+  return (state_->rules.checksum() >> 2) + (state_->meta.rules_enabled ? 2 : 1);
+}
+
 Rights LockTable::rights_of(const base::Principal& who) const {
   return state_->rights_of(who);
 }

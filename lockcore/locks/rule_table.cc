@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/checksum.h"
 #include "lockcore/base/error_text.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
@@ -44,6 +45,11 @@ bool reaches(std::string_view prefix, std::string_view name) {
          name[prefix.size()] == '/';
 }
 
+bool changes_rules(const base::EventRow& event) {
+  return event.type == base::EventType::kPolicy &&
+         std::string_view(event.cause).starts_with("rule");
+}
+
 // -- the table ------------------------------------------------------------------------------------
 
 namespace {
@@ -60,6 +66,11 @@ std::string_view shorter_prefix(std::string_view prefix) {
   if (prefix.back() == '/') return prefix.substr(0, prefix.size() - 1);
   const size_t slash = prefix.rfind('/');
   return slash == std::string_view::npos ? std::string_view() : prefix.substr(0, slash + 1);
+}
+
+// A9: every reader sees the table's checksum. The time makes it harder to guess rules from that.
+uint64_t checksum_of(const RuleRow& rule) {
+  return base::checksum(rule_text(rule), rule.since_wall_ms);
 }
 
 }  // namespace
@@ -85,11 +96,14 @@ void RuleTable::set(RuleRow row) {
     if (row.right == Right::kNone) banned_.insert(row.key.who);
   }
   RuleRow& place = by_prefix_[row.key.prefix][row.key.who];
+  if (exists) checksum_ ^= checksum_of(place);
+  checksum_ ^= checksum_of(row);
   place = std::move(row);
 }
 
 void RuleTable::remove(const base::RuleKey& key) {
   HF_ASSERT(find(key) != nullptr);
+  checksum_ ^= checksum_of(*find(key));
   changed_.try_emplace(key, true);
   named_.erase(named_.find(key.who));
   if (key.prefix.empty()) banned_.erase(key.who);
@@ -205,6 +219,19 @@ Verdict RuleTable::judge_sequence(const Principal& who, const std::string& key) 
   return worst;
 }
 
+// A name's verdict is that of a rule's prefix under `prefix`, or else depends only on the rules
+// above. No rule has a control character, so the name that is judged first matches only those.
+Verdict RuleTable::judge_prefix(const Principal& who, std::string_view prefix) const {
+  Verdict best = judge(who, std::string(prefix) + '\1');
+  for (auto rules = by_prefix_.lower_bound(prefix);
+       best.right < Right::kRead && rules != by_prefix_.end() && rules->first.starts_with(prefix);
+       ++rules) {
+    const Verdict verdict = judge(who, rules->first);
+    if (verdict.right > best.right) best = verdict;
+  }
+  return best;
+}
+
 // -- refusals -------------------------------------------------------------------------------------
 
 namespace {
@@ -256,6 +283,11 @@ Refusal Rights::refuse(Right right, std::string_view name) const {
 Refusal Rights::refuse_sequence(const std::string& key) const {
   if (rules_ == nullptr) return std::nullopt;
   return refuse_by(rules_->judge_sequence(*who_, key), *who_, Right::kUse, key);
+}
+
+Refusal Rights::refuse_prefix(std::string_view prefix) const {
+  if (rules_ == nullptr) return std::nullopt;
+  return refuse_by(rules_->judge_prefix(*who_, prefix), *who_, Right::kRead, prefix);
 }
 
 Refusal Rights::refuse_banned() const {

@@ -25,11 +25,15 @@ std::string rule_text(const base::RuleRow& rule);
 bool applies_to(const base::RuleRow& rule, const base::Principal& who);
 // Whether a rule with this prefix covers the name. "a" covers "a" and "a/b", but not "ab".
 bool reaches(std::string_view prefix, std::string_view name);
+// Whether the event sets or removes a rule, or enables or disables the rules.
+bool changes_rules(const base::EventRow& event);
 
 // Stores and evaluates the access rules. Pointers to rules are valid until the table changes.
 class RuleTable {
  public:
   size_t size() const { return named_.size(); }
+  // Depends only on the current rules, and not on the order in which they were set.
+  uint64_t checksum() const { return checksum_; }
   const base::RuleRow* find(const base::RuleKey& key) const;
   bool names(std::string_view who) const { return named_.contains(who); }  // in any rule
   void set(base::RuleRow row);
@@ -42,6 +46,8 @@ class RuleTable {
   Verdict judge(const base::Principal& who, std::string_view name) const;
   // The least permissive verdict among the names that a sequential put under `key` may generate.
   Verdict judge_sequence(const base::Principal& who, const std::string& key) const;
+  // The verdict for a name that begins with `prefix`: for a readable one, if there is any.
+  Verdict judge_prefix(const base::Principal& who, std::string_view prefix) const;
   const base::RuleRow* ban_of(const base::Principal& who) const;
   // Returns the ban that excludes a peer node, or null. Only a ban of the node's certificate
   // counts, because a ban of a name or group could exclude all nodes at once.
@@ -62,6 +68,7 @@ class RuleTable {
   std::multiset<std::string, std::less<>> boundaries_;  // where each prefix begins and ends
   std::set<std::string, std::less<>> banned_;           // the `who` of each `none` at ""
   std::map<base::RuleKey, bool> changed_;               // the value: whether state.db has the rule
+  uint64_t checksum_ = 0;                               // the XOR of the rules' checksums
 };
 
 // One principal's current permissions. This is a view: the table and the principal must outlive it.
@@ -79,6 +86,7 @@ class Rights {
   // These functions return an error that names the missing permission and the rule, or nullopt.
   Refusal refuse(base::Right right, std::string_view name) const;
   Refusal refuse_sequence(const std::string& key) const;
+  Refusal refuse_prefix(std::string_view prefix) const;  // refuses if no name under it is readable
   Refusal refuse_banned() const;
   Refusal refuse_without_use() const;  // refuses a principal that has `use` nowhere
   // Only a lease's owner or an administrator may use it, unless the owner is unauthenticated.

@@ -91,6 +91,17 @@ Refusal validate_name(std::string_view name) {
   return std::nullopt;
 }
 
+Refusal validate_prefix(std::string_view prefix) {
+  // The prefix may be a name already, or end in a slash or in the middle of a UTF-8 sequence.
+  for (const char* rest :
+       {"", "x", "\x80", "\xBF", "\x80\x80", "\xBF\xBF", "\x80\x80\x80", "\xBF\xBF\xBF"}) {
+    if (!validate_name(std::string(prefix) + rest)) return std::nullopt;
+  }
+  return invalid(
+      "no name can begin with this prefix; names are at most 512 bytes of printable UTF-8, such as "
+      "\"a/b\", without a leading slash or two slashes in a row");
+}
+
 Refusal validate_reason(std::string_view reason) {
   return validate_text("reason", reason, base::kMaxReasonBytes);
 }

@@ -31,6 +31,7 @@ bool has_control_character(std::string_view text);
 
 // The text must be UTF-8 of at most `limit` bytes. `what` names it in the error.
 Refusal validate_text(std::string_view what, std::string_view text, size_t limit);
+Refusal validate_prefix(std::string_view prefix);  // some valid name must begin with it
 Refusal validate_reason(std::string_view reason);
 Refusal validate_name(std::string_view name);  // of a lock or a key
 Refusal validate_value(std::string_view value);

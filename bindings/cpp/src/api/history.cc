@@ -41,8 +41,9 @@ EventsPage Cell::events(const EventsQuery& query) {
 }
 
 void Cell::events_async(const EventsQuery& query, Callback<EventsPage> done) {
+  const auto to_page = [](EventsPage page) { return page; };
   state_->start(detail::reading(client::EventsRequest{query}),
-                detail::report_value(std::move(done)));
+                detail::report_as<client::EventsResponse>(std::move(done), to_page));
 }
 
 uint64_t Cell::read_history(EventsQuery query, const std::function<void(const Event&)>& take,

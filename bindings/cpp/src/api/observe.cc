@@ -71,7 +71,7 @@ void reread_leader(const std::weak_ptr<WatchState>& observed) {
     };
     read_for<LockInfo>(observed, client::DescribeRequest{asking.name}, on_lock);
   };
-  read_for<EventsPage>(observed, client::EventsRequest{.from_now = true}, on_now);
+  read_for<client::EventsResponse>(observed, client::EventsRequest{.from_now = true}, on_now);
 }
 
 }  // namespace

@@ -73,7 +73,8 @@ void Feed::read(client::EventsRequest request, void (Feed::*on_response)(const E
     if (self->readers.empty()) return;
     if (asked_cell != 0 && asked_cell != self->router().cell_id()) return self->ask();
     const auto* failure = std::get_if<Failure>(&outcome);
-    if (failure == nullptr) return std::invoke(on_response, self, std::get<EventsPage>(outcome));
+    if (failure == nullptr)
+      return std::invoke(on_response, self, std::get<client::EventsResponse>(outcome));
     // The cursor's own event is pruned. The poll reports whether later ones are missing too.
     if (failure->code == Code::compacted && on_response == &Feed::on_event_at_cursor) {
       return self->accept_cursor();
@@ -374,7 +375,7 @@ void begin_from_now(const std::shared_ptr<WatchState>& watch,
     return watch;
   };
   watch->cell->start(reading(client::EventsRequest{.from_now = true}),
-                     report_as<EventsPage>(std::move(done), std::move(begin)));
+                     report_as<client::EventsResponse>(std::move(done), std::move(begin)));
 }
 
 }  // namespace detail

@@ -26,11 +26,12 @@ SqlValue value_of(wire::SqlValue::Reader from) {
 
 Response events_page(wire::Cell::EventsResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
-  EventsPage page;
+  EventsResponse page;
   page.events.reserve(from.getEvents().size());
   for (auto event : from.getEvents()) page.events.push_back(rpc::event_info(event));
   page.upto = from.getUpto();
   page.revision = from.getRevision();
+  page.rules_version = from.getRulesVersion();
   return page;
 }
 

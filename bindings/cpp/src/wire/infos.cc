@@ -23,6 +23,7 @@ Response keys_page(wire::Cell::KeysResults::Reader from) {
   KeysPage page;
   page.more = from.getMore();
   page.as_of = {from.getRevision(), from.getAgeMs()};
+  page.rules_version = from.getRulesVersion();
   for (auto key : from.getKeys()) page.keys.push_back(rpc::key_info(rpc::read_key(key)));
   return page;
 }

@@ -284,7 +284,7 @@ void report_if_retried(CoreState& s, const Op& op, const base::Error* error,
 
 // Passes the result of a read to the caller unchanged.
 void on_result(CoreState& s, Op& op, Response& response, Effects& fx) {
-  if (const auto* page = std::get_if<EventsPage>(&response); page && op.sizer() != nullptr) {
+  if (const auto* page = std::get_if<EventsResponse>(&response); page && op.sizer() != nullptr) {
     op.sizer()->on_page(*page, s.now - op.last_sent);
   }
   const auto pass_on = [&]<class Result>(Result& result) {
