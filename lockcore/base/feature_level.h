@@ -14,7 +14,8 @@
 //          a minimum hold ends with the right to its lock
 //   6      Release with a note; the note of a close also reaches holds that end later;
 //          RegisterClient with a ticket; Acquire under a lease that is being opened
-//   7      a forced hold blocks others until its holder has stopped
+//   7      a forced hold blocks others until its holder has stopped; a put can't take a key's lease
+//          away; a key's event names its writer
 //
 // A release that adds a command, or a field that changes what one does, adds a line here and raises
 // kFeatureLevel. Each command names its level in its traits (locks/command.h). Fields that older
@@ -41,6 +42,7 @@ constexpr FeatureLevel kPermitNumbersLevel{5};
 constexpr FeatureLevel kEndNotesLevel{6};
 constexpr FeatureLevel kShortWayLevel{6};
 constexpr FeatureLevel kForcedWaitLevel{7};
+constexpr FeatureLevel kKeyWritersLevel{7};
 constexpr FeatureLevel kFeatureLevel{7};  // of this build
 
 }  // namespace holdfast::base

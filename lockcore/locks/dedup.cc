@@ -93,6 +93,7 @@ void ClientTable::set_principal(Client& client, const base::Principal& by) {
   known.expired = by.expired;  // only to compare them: it isn't stored
   if (known != by) {
     known = by;
+    if (!HF_MUTANT(former_name_writes)) client.writer = nullptr;
     dirty_clients_.add(client);
   }
   known.expired = false;

@@ -43,6 +43,9 @@ struct Client {
   uint64_t wait_count = 0;          // pending ones among ops
   size_t answer_bytes = 0;          // sum of answer_bytes() over ops
   RowMark mark;
+  // The owner of its keys' events, made from row.proven at its first write. The events share it,
+  // because state.db writes a row for each distinct object.
+  std::shared_ptr<const base::Owner> writer;
 };
 
 class ClientTable {

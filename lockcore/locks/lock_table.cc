@@ -73,14 +73,6 @@ void reply(const OpId& op, const Answer& answer, Applied& out) {
   base::append_result(out.replies, [&] { return Reply{op.client, op.number, answer}; });
 }
 
-// The owner of an event that no lease stands behind.
-std::shared_ptr<const base::Owner> event_owner(const base::Principal& by) {
-  if (!by.is_named()) return nullptr;
-  base::Owner owner{.proven = by};
-  owner.proven.expired = false;
-  return std::make_shared<const base::Owner>(std::move(owner));
-}
-
 }  // namespace
 
 void LockTable::State::apply(const Command& command, Applied& out) {
@@ -292,6 +284,13 @@ std::optional<Answer> LockTable::State::execute(const OpId&, const Reconfigure& 
 base::Revision LockTable::State::advance() {
   meta.revision = meta.revision.next();
   return meta.revision;
+}
+
+std::shared_ptr<const base::Owner> LockTable::State::event_owner(const base::Principal& by) {
+  if (!by.is_named()) return nullptr;
+  base::Owner owner{.proven = by};
+  owner.proven.expired = false;
+  return std::make_shared<const base::Owner>(std::move(owner));
 }
 
 base::EventRow& LockTable::State::log_event(EventType type, base::Revision revision,

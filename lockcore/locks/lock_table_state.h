@@ -104,6 +104,8 @@ struct LockTable::State {
   }
 
   base::Revision advance();
+  // The owner of an event that no lease stands behind.
+  static std::shared_ptr<const base::Owner> event_owner(const base::Principal& by);
   // Tells what came about. The caller may add to the event before it makes the next one.
   base::EventRow& log_event(base::EventType type, base::Revision revision, const Lease& lease,
                             const char* cause);
@@ -150,11 +152,17 @@ struct LockTable::State {
   bool holds(const Compare& compare) const;
   struct BranchSize;
   std::optional<base::Error> refuse_branch(const OpId& op, const std::vector<TxnOp>& ops);
-  OpResult carry_out(const TxnOp& op);
-  base::KeyRow put_key(const TxnOp& op);
-  void delete_key(const Key& key, const char* cause);
+  // Who sent a transaction. Its events name the owner of each key's lease if there is no KeyWriter.
+  struct KeyWriter {
+    const std::shared_ptr<const base::Owner>& owner;  // null: unauthenticated
+    base::Token token;
+  };
+  std::optional<KeyWriter> writer_of(const OpId& op, const Txn& body);
+  OpResult carry_out(const TxnOp& op, const std::optional<KeyWriter>& writer);
+  base::KeyRow put_key(const TxnOp& op, const std::optional<KeyWriter>& writer);
+  void delete_key(const Key& key, const char* cause, const std::optional<KeyWriter>& writer = {});
   void log_key_event(base::EventType type, const Key& key, base::Revision revision,
-                     const char* cause);
+                     const char* cause, const std::optional<KeyWriter>& writer);
 
   // -- policy.cc ---------------------------------------------------------------------------------
   Refusal refuse_policy(const base::PolicyKey& key, bool end) const;

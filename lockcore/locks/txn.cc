@@ -2,8 +2,11 @@
 //
 // What could go wrong is looked for before anything is changed: a transaction is done as a whole,
 // or leaves no trace but its answer.
+#include <fmt/format.h>
+
 #include <algorithm>
 
+#include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/locks/lock_table_state.h"
@@ -28,6 +31,12 @@ bool relates(const Value& a, Relation relation, const Value& b) {
 
 // Numbers go on above those that a cell could ever use up by skipping names that are taken.
 constexpr uint64_t kLastSequence = base::kMaxSequence - base::kMaxKeys - base::kMaxTxnOps;
+
+base::Error lease_omitted(const Key& key) {
+  return invalid(
+      fmt::format("key \"{}\" is attached to lease {}; pass that lease, or delete the key first",
+                  *key.name, base::lease_text(key.lease->row.id)));
+}
 
 }  // namespace
 
@@ -85,7 +94,7 @@ struct LockTable::State::BranchSize {
   }
 };
 
-// What speaks against this list: a lease that is gone, or a limit.
+// What speaks against this list: a lease that is gone or omitted, or a limit.
 std::optional<base::Error> LockTable::State::refuse_branch(const OpId& by,
                                                            const std::vector<TxnOp>& ops) {
   BranchSize size;
@@ -97,7 +106,14 @@ std::optional<base::Error> LockTable::State::refuse_branch(const OpId& by,
                        "all numbers for names that begin with \"" + op.key + "\" are used up");
     }
     const bool is_new = op.sequential && !HF_MUTANT(sequence_takes_a_place);
-    size.add(op, is_new ? nullptr : keys.find(op.key), lease);
+    const Key* key = is_new ? nullptr : keys.find(op.key);
+    // Otherwise an operator's put would make a registration outlive its worker.
+    const bool drops_lease = op.kind == TxnOp::Kind::kPut && !op.sequential && !op.lease &&
+                             key != nullptr && key->lease != nullptr;
+    if (drops_lease && level >= base::kKeyWritersLevel && !HF_MUTANT(put_drops_the_lease)) {
+      return lease_omitted(*key);
+    }
+    size.add(op, key, lease);
   }
   if (size.read_bytes > base::kMaxTxnAnswerBytes) {
     return exhausted("txnAnswerBytes", base::kMaxTxnAnswerBytes,
@@ -127,49 +143,65 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const Txn& body,
   const std::vector<TxnOp>& ops = done.succeeded ? body.then : body.orelse;
   if (auto error = refuse_branch(op, ops)) return std::move(*error);
   done.results.reserve(ops.size());
-  for (const TxnOp& each : ops) done.results.push_back(carry_out(each));
+  const std::optional<KeyWriter> writer = writer_of(op, body);
+  for (const TxnOp& each : ops) done.results.push_back(carry_out(each, writer));
   done.revision = meta.revision;
   return done;
 }
 
-OpResult LockTable::State::carry_out(const TxnOp& op) {
+auto LockTable::State::writer_of(const OpId& op, const Txn& body) -> std::optional<KeyWriter> {
+  if (level < base::kKeyWritersLevel || HF_MUTANT(key_event_names_the_lease)) return std::nullopt;
+  Client& client = *clients.find(op.client);
+  if (client.writer == nullptr) client.writer = event_owner(client.row.proven);
+  // A guard with != has the token of somebody else.
+  const auto guard = std::ranges::find_if(body.compare, [](const Compare& compare) {
+    return compare.target == Compare::Target::kHolds && compare.relation == Relation::kEqual;
+  });
+  return KeyWriter{client.writer, {guard == body.compare.end() ? 0 : guard->number}};
+}
+
+OpResult LockTable::State::carry_out(const TxnOp& op, const std::optional<KeyWriter>& writer) {
   using Kind = OpResult::Kind;
-  if (op.kind == TxnOp::Kind::kPut) return {Kind::kStored, put_key(op)};
+  if (op.kind == TxnOp::Kind::kPut) return {Kind::kStored, put_key(op, writer)};
   const Key* key = keys.find(op.key);
   if (op.kind == TxnOp::Kind::kGet) {
     return key == nullptr ? OpResult{} : OpResult{Kind::kFound, key_row(*key)};
   }
   if (key == nullptr) return {Kind::kNotDeleted, {}};
-  delete_key(*key, "deleted");
+  delete_key(*key, "deleted", writer);
   return {Kind::kDeleted, {}};
 }
 
-base::KeyRow LockTable::State::put_key(const TxnOp& op) {
+base::KeyRow LockTable::State::put_key(const TxnOp& op, const std::optional<KeyWriter>& writer) {
   const base::Revision revision = advance();
   const std::string name = op.sequential ? keys.next_name(op.key, revision) : op.key;
   meta.sequence_floor = keys.sequence_floor();
   Lease* lease = op.lease ? leases.find(op.lease) : nullptr;
   const Key& key = keys.put(name, op.value, lease, revision);
-  log_key_event(EventType::kPut, key, revision, key.version == 1 ? "created" : "changed");
+  log_key_event(EventType::kPut, key, revision, key.version == 1 ? "created" : "changed", writer);
   base::KeyRow row = key_row(key);
   row.value.clear();
   if (!op.sequential) row.key.clear();
   return row;
 }
 
-void LockTable::State::delete_key(const Key& key, const char* cause) {
-  log_key_event(EventType::kDelete, key, advance(), cause);
+void LockTable::State::delete_key(const Key& key, const char* cause,
+                                  const std::optional<KeyWriter>& writer) {
+  log_key_event(EventType::kDelete, key, advance(), cause, writer);
   keys.remove(key);
 }
 
 void LockTable::State::log_key_event(EventType type, const Key& key, base::Revision revision,
-                                     const char* cause) {
+                                     const char* cause, const std::optional<KeyWriter>& writer) {
   base::EventRow& event = events.add();
   event.revision = revision;
   event.type = type;
   event.name = *key.name;
-  if (key.lease != nullptr) {
-    event.lease = key.lease->row.id;
+  if (key.lease != nullptr) event.lease = key.lease->row.id;
+  if (writer) {
+    event.owner = writer->owner;
+    event.token = writer->token;
+  } else if (key.lease != nullptr) {
     event.owner = key.lease->row.owner;
   }
   event.cause = cause;

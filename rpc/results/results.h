@@ -125,7 +125,7 @@ struct Event {
   std::string value;
   uint64_t token = 0;
   std::string lease;
-  Owner owner;             // of the lease
+  Owner owner;             // of the lease; in a transaction's events, only the caller's proven name
   std::string cause;       // free, waited, busy, released, expired, closed, forced, ...
   int64_t at_ms = 0;       // wall time
   std::string mode;        // of a hold or wait; else empty

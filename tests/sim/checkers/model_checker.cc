@@ -139,16 +139,12 @@ bool is_same(const Told& told, Told known) {
   return told == known;
 }
 
-Told told_by(const base::EventRow& event) {
-  return {event.revision.value, event.type,  event.name,          event.lease.value,
-          event.token.value,    event.value, event.permit_numbers};
-}
-
 std::string text_of(const Told& event) {
   return "revision " + std::to_string(event.revision) + ": " + base::event_type_name(event.type) +
          " " + event.name + ", lease " + std::to_string(event.lease) + ", token " +
          std::to_string(event.token) + locks::ModelText::numbers_text(event.permit_numbers) +
-         (event.value.empty() ? "" : ", value " + event.value);
+         (event.value.empty() ? "" : ", value " + event.value) +
+         (event.writer.empty() ? "" : ", by " + event.writer);
 }
 
 // What only the first has, one line each.
@@ -428,7 +424,7 @@ base::Revision ModelChecker::events_told(base::NodeId node, const locks::LockTab
                 "\n  it should have: " + (is_due() ? text_of(*next) : "nothing"));
   };
   table.visit_events(after, [&](const base::EventRow& event) {
-    const Told told = told_by(event);
+    const Told told = locks::ModelText::event_of(event);
     if (next == history_.end() || !is_same(told, *next)) {
       fail(text_of(told));
       return false;
@@ -452,9 +448,10 @@ void ModelChecker::check_history(base::NodeId node, const store::EventsPage& his
   const auto end = std::ranges::upper_bound(history_, history.upto.value, {}, &Told::revision);
   for (const base::EventRow& event : history.events) {
     if (event.revision.value <= first_.revision()) continue;
-    if (known == end || !is_same(told_by(event), *known)) {
+    const Told told = locks::ModelText::event_of(event);
+    if (known == end || !is_same(told, *known)) {
       const std::string should = known == end ? "nothing" : text_of(*known);
-      world_.fail("the record of " + name(node) + " tells of\n  " + text_of(told_by(event)) +
+      world_.fail("the record of " + name(node) + " tells of\n  " + text_of(told) +
                   "\n  where it should tell of\n  " + should);
       return;
     }

@@ -1,6 +1,7 @@
 // The simple model's comparisons and operations on keys.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "tests/unit/lockcore/locks/model_access.h"
@@ -30,7 +31,23 @@ class ModelKeys : public ModelAccess {
     if (relation == Relation::kNotEqual) return order != 0;
     return relation == Relation::kLess ? order < 0 : order > 0;
   }
-  OpResult carry_out(const TxnOp& op) {
+  struct Writer {
+    std::string name;
+    uint64_t token = 0;
+  };
+  // Without a writer, the event names the owner of the lease.
+  uint64_t note_key(EventType type, const std::string& name, base::LeaseId lease,
+                    const std::optional<Writer>& writer, const std::string& value = "") {
+    note(type, name, lease.value, writer ? writer->token : 0, value);
+    const base::Principal owner = lease ? leases_.at(lease.value).owner->proven : base::Principal();
+    events.back().writer = writer ? writer->name : owner.name;
+    return revision_;
+  }
+  bool drops_lease(const TxnOp& op) const {
+    if (op.kind != TxnOp::Kind::kPut || op.sequential || op.lease) return false;
+    return key(op.key) != nullptr && key(op.key)->lease;
+  }
+  OpResult carry_out(const TxnOp& op, const std::optional<Writer>& writer) {
     if (op.kind == TxnOp::Kind::kPut) {
       std::string name = op.key;
       while (op.sequential) {
@@ -41,7 +58,7 @@ class ModelKeys : public ModelAccess {
       base::KeyRow& row = keys_[name];
       row.key = name;
       row.value = op.value;
-      row.revision = {note(EventType::kPut, name, op.lease.value, 0, op.value)};
+      row.revision = {note_key(EventType::kPut, name, op.lease, writer, op.value)};
       if (row.version++ == 0) row.create = row.revision;
       row.lease = op.lease;
       base::KeyRow told = row;
@@ -54,7 +71,7 @@ class ModelKeys : public ModelAccess {
       return row == nullptr ? OpResult{} : OpResult{OpResult::Kind::kFound, *row};
     }
     if (row == nullptr) return {OpResult::Kind::kNotDeleted, {}};
-    note(EventType::kDelete, op.key, row->lease.value);
+    note_key(EventType::kDelete, op.key, row->lease, writer);
     keys_.erase(op.key);
     return {OpResult::Kind::kDeleted, {}};
   }

@@ -367,9 +367,7 @@ struct Run {
     auto known = model.events.begin();
     steady.visit_events(before, [&](const EventRow& event) {
       REQUIRE(known != model.events.end());
-      SimpleModel::Event told{event.revision.value, event.type,        event.name,
-                              event.lease.value,    event.token.value, event.value,
-                              event.permit_numbers};
+      SimpleModel::Event told = SimpleModel::event_of(event);
       if (told.type == EventType::kDeadlock) told.name = known->name;
       REQUIRE(told == *known++);
       return true;

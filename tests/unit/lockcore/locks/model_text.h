@@ -22,8 +22,17 @@ struct ModelText {
     uint64_t lease, token;
     std::string value;
     std::vector<uint32_t> permit_numbers = {};
+    std::string writer = {};  // of a key's event: the proven name of its owner
     bool operator==(const Event&) const = default;
   };
+  static Event event_of(const base::EventRow& row) {
+    Event event{row.revision.value, row.type,  row.name,          row.lease.value,
+                row.token.value,    row.value, row.permit_numbers};
+    if (row.type == base::EventType::kPut || row.type == base::EventType::kDelete) {
+      event.writer = row.owner == nullptr ? base::Principal().name : row.owner->proven.name;
+    }
+    return event;
+  }
 
   // All that the model knows too, one line each, in order.
   static std::vector<std::string> lines_of(const base::StateRows& rows) {

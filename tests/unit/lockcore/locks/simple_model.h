@@ -58,7 +58,7 @@ class SimpleModel : public ModelKeys {
     grants_left_ = ends_left_ = batch.level.value < 3 ? SIZE_MAX : ends;
     least_ends_ = ends / 128;
     counts_losses_ = batch.level.value >= 3;
-    force_waits_ = batch.level.value >= 7;
+    has_level_7_ = batch.level.value >= 7;
     reach(batch.level);
     pass(batch.cell_time_ms);
   }
@@ -451,7 +451,7 @@ class SimpleModel : public ModelKeys {
     if (hold == claims_.end()) return "error notHeld";
     base::LeaseRow& lease = leases_.at(hold->lease);
     lease.losses += counts_losses_;
-    if (force_waits_ && !body.now && lease.ended == 0) {
+    if (has_level_7_ && !body.now && lease.ended == 0) {
       const uint64_t delay_until = lease.lock_delay_ms == 0 ? 0 : now_ + lease.lock_delay_ms;
       forced_[body.token.value] = {*hold, now_ + lease.ttl_ms, delay_until};
     }
@@ -470,10 +470,17 @@ class SimpleModel : public ModelKeys {
     const std::vector<TxnOp>& ops = holds_all ? body.then : body.orelse;
     for (const TxnOp& op : ops) {
       if (op.lease && !is_there(by, op.lease)) return "error leaseNotFound";
+      if (has_level_7_ && drops_lease(op)) return "error invalidArgument";
     }
     if (exceeds_bytes(ops)) return kExhausted;
+    std::optional<Writer> writer;
+    if (has_level_7_) writer = Writer{clients_.at(by.client.value).by.name};
+    for (const Compare& guard : body.compare) {
+      const bool fences = guard.target == Compare::Target::kHolds && is_so(0, guard.relation);
+      if (writer && fences && writer->token == 0) writer->token = guard.number;
+    }
     TxnDone done{holds_all, {}, {}};
-    for (const TxnOp& op : ops) done.results.push_back(carry_out(op));
+    for (const TxnOp& op : ops) done.results.push_back(carry_out(op, writer));
     done.revision = {revision_};
     return text_of(done);
   }
@@ -704,7 +711,7 @@ class SimpleModel : public ModelKeys {
     }
     for (const auto& [revision, name] : keys) {
       if (!may_end()) return false;
-      note(EventType::kDelete, name, lease);
+      note_key(EventType::kDelete, name, {lease}, std::nullopt);
       keys_.erase(name);
     }
     use(leases_.at(lease).client.value);
@@ -875,7 +882,7 @@ class SimpleModel : public ModelKeys {
 
   size_t ends_left_ = SIZE_MAX, least_ends_ = 0, grants_left_ = SIZE_MAX;
   std::set<std::string> backlogs_;  // locks
-  bool counts_losses_ = false, force_waits_ = false;
+  bool counts_losses_ = false, has_level_7_ = false;
   std::vector<std::string> freed_;  // locks that are still to be served
 };
 
