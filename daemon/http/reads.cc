@@ -49,7 +49,11 @@ kj::Promise<Outcome> read_from_cell(Exchange& exchange, ReadPlan plan, Prepare p
               });
         });
   };
-  return exchange.ask(plan.stale ? Whom::kThisNode : plan.whom, plan.wait_ms, attempt);
+  if (plan.stale || plan.whom == Whom::kThisNode) {
+    return exchange.ask(Whom::kThisNode, plan.wait_ms, attempt);
+  }
+  const int64_t connect_ms = exchange.service().connect_ms(exchange.service().view().leader);
+  return exchange.ask(Whom::kLeader, plan.wait_ms + connect_ms, attempt);
 }
 
 template <class List, class Convert>

@@ -23,7 +23,9 @@ class Survey {
     kj::Vector<kj::Promise<void>> asked;
     for (const base::Member& member : view.members) {
       if (is_alone_ || member.id == view.self) continue;
-      asked.add(ask_member(member).exclusiveJoin(exchange_.timer().afterDelay(kMemberPatience)));
+      const auto timeout =
+          kMemberPatience + exchange_.service().connect_ms(member.id) * kj::MILLISECONDS;
+      asked.add(ask_member(member).exclusiveJoin(exchange_.timer().afterDelay(timeout)));
     }
     asked.add(exchange_.ask_once(view.self, read_status_).then([this](Outcome&& own) {
       if (auto* error = std::get_if<base::Error>(&own)) refusal_ = std::move(*error);

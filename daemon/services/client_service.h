@@ -52,6 +52,8 @@ class ClientService {
   CellView view() const;
   // By so much this node's state may lag behind the cell's.
   uint64_t state_age_ms() const;
+  // How long a first call to this member may take for TCP, TLS and the relay to connect.
+  int64_t connect_ms(base::NodeId member) const;
   size_t max_connections() const;
   AnswerQueue& answers();
 

@@ -87,6 +87,7 @@ constexpr size_t kMaxPeerMessageBytes = 4 * 1024 * 1024;
 constexpr size_t kMaxFetchBytes = 1024 * 1024;  // one answer to a catch-up request
 constexpr size_t kMaxPendingCommands = 65'536;  // queued or proposed on the leader, not yet applied
 constexpr size_t kMaxPendingReads = 65'536;     // renewals and reads that wait for a confirm round
+constexpr size_t kMaxReadIndexQueries = 16;     // of one peer, that wait for a confirm round
 // Events not yet in state.db, and their texts and values: apply pauses above.
 constexpr size_t kMaxUnrecordedEvents = 400'000;
 constexpr size_t kMaxUnrecordedEventBytes = 64 * 1024 * 1024;

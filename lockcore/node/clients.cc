@@ -131,7 +131,14 @@ void Node::on_read_here(ClientRef ref, Instant now, Effects& fx) {
     fx.reads.push_back(ReadReply{ref, too_many("reads", "pendingReads", base::kMaxPendingReads)});
     return;
   }
-  state.asked_reads.push_back({ref, state.replica.want_read_index(), now + state.patience()});
+  state.asked_reads.push_back({ref, state.replica.want_read_index(), now});
+}
+
+// The read index takes two round trips, which may each be longer than an election timeout. Without
+// a leader, the read fails soon, so that its caller can try another node.
+Instant Node::State::deadline_of(const ReadHere& read) const {
+  constexpr int64_t kElectionTimeouts = 6;
+  return read.since + (replica.leader() ? options.paxos.election * kElectionTimeouts : patience());
 }
 
 // The leader's word has come for some; some know long since through where this node has to apply;
@@ -144,7 +151,7 @@ void Node::State::answer_reads_here(Instant now, Effects& fx) {
       indexed_reads.push_back({read.ref, index.slot});
     } else if (is_active()) {
       take_read(read.ref, fx);
-    } else if (now >= read.until) {
+    } else if (now >= deadline_of(read)) {
       fx.reads.push_back(ReadReply{read.ref, not_leader()});
     } else {
       break;

@@ -193,8 +193,9 @@ struct Node::State {
   struct ReadHere {
     ClientRef ref = 0;
     uint64_t number = 0;
-    base::Instant until;
+    base::Instant since;
   };
+  base::Instant deadline_of(const ReadHere& read) const;
   std::deque<ReadHere> asked_reads;
   std::deque<ReadCall> indexed_reads;
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/paxos/well_formed.h"
 
@@ -36,15 +37,17 @@ bool ReadIndexClient::on_reply(base::NodeId from, const ReadIndexReply& message)
 }
 
 bool ReadIndexServer::is_repeated(base::NodeId from, const ReadIndexQuery& query) const {
-  const auto known = std::ranges::find(questions_, from, &Question::peer);
-  return known != questions_.end() && known->query.process == query.process &&
-         known->query.number >= query.number;
+  return std::ranges::any_of(questions_, [&](const Question& known) {
+    return known.peer == from && known.query.process == query.process &&
+           known.query.number >= query.number;
+  });
 }
 
+// A new query must not replace the peer's earlier ones. If a round takes longer than the interval
+// between queries, none would ever be confirmed. The peer sends a dropped query again.
 void ReadIndexServer::add(base::NodeId from, const ReadIndexQuery& query, base::Confirm needed) {
-  auto known = std::ranges::find(questions_, from, &Question::peer);
-  if (known == questions_.end()) known = questions_.emplace(known);
-  *known = {from, query, needed};
+  const auto pending = static_cast<size_t>(std::ranges::count(questions_, from, &Question::peer));
+  if (pending < base::kMaxReadIndexQueries) questions_.push_back({from, query, needed});
 }
 
 std::vector<ReadIndexServer::Question> ReadIndexServer::take_confirmed(base::Confirm confirmed) {

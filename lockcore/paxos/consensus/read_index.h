@@ -7,8 +7,9 @@
 // applied every slot that it knew to be chosen when they arrived (node/clients.cc), because a
 // reader on another node may have seen those slots already.
 //
-// One query is outstanding at a time, and serves all reads that were waiting when it was sent. A
-// later read waits for the next query, because the leader may have replied before that read began.
+// A query serves all reads that were waiting when it was sent. A later read waits for the next
+// query, because the leader may have replied before that read began. The next query is sent when
+// the reply arrives or after two heartbeats, so a slow network has several in flight.
 #pragma once
 
 #include <cstdint>
@@ -54,14 +55,14 @@ class ReadIndexServer {
     base::Confirm needed;
   };
 
-  // Whether the peer's pending query already covers `query`, so that no new round is needed.
+  // Whether a pending query of the peer covers `query`, so that no new round is needed.
   bool is_repeated(base::NodeId from, const ReadIndexQuery& query) const;
-  // Holds the query until round `needed` is confirmed. It replaces the peer's previous query.
+  // Holds the query until round `needed` is confirmed.
   void add(base::NodeId from, const ReadIndexQuery& query, base::Confirm needed);
   std::vector<Question> take_confirmed(base::Confirm confirmed);
 
  private:
-  std::vector<Question> questions_;  // at most one per peer
+  std::vector<Question> questions_;  // oldest first
 };
 
 }  // namespace holdfast::paxos
