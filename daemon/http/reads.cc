@@ -308,13 +308,14 @@ kj::Promise<Outcome> get_events(Exchange& exchange) {
   kj::Timer& timer = exchange.timer();
   return read_from_cell(
       exchange, {stale, Whom::kLeader, wait_ms},
-      [&timer, stale, exact,
+      [&timer, stale, exact, is_watch = wait_ms > 0,
        name = exact ? required_name(query) : query.text("prefix").value_or(""),
        after = query.number("after").value_or(0), limit = limit_in(query),
        until = timer.now() + wait_ms * kj::MILLISECONDS](wire::Cell::Client& cell) {
         auto call = cell.eventsRequest();
         call.setName(locks::codec::text(name));
         call.setExact(exact);
+        call.setIsWatch(is_watch);
         call.setAfter(after);
         call.setLimit(limit);
         const int64_t left_ms = (until - timer.now()) / kj::MILLISECONDS;

@@ -14,6 +14,9 @@
 namespace holdfast::base {
 
 constexpr int kFamilyShift = 32;
+// S5: a new cell's revisions start about 2^30 or more above those of its backup. This is less than
+// that jump, and far more than the number of events that a history keeps (S7).
+constexpr uint64_t kRevisionGap = uint64_t{1} << 28;
 
 // Another cell id or incarnation of the same family as `origin`.
 template <class Tag>

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "lockcore/base/kinship.h"
 #include "lockcore/store/row_codec.h"
 #include "lockcore/store/sql_guard.h"
 #include "lockcore/store/sqlite.h"
@@ -135,6 +136,9 @@ struct StateReader::Impl {
     EventsPage page;
     page.pruned_through = meta.pruned;
     page.upto = std::max(query.after, meta.row.revision);
+    if (page.upto.value - std::max(query.after, meta.pruned).value >= base::kRevisionGap) {
+      page.restored_at = first_behind(connection, {page.upto.value - base::kRevisionGap});
+    }
     const base::Revision first = first_behind(connection, query.after);
     if (!first) return page;
     page.upto = {std::min(page.upto.value, first.value + kRevisionsPerPage)};

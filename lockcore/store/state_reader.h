@@ -31,6 +31,8 @@ struct EventsPage {
   base::EventRows events;
   base::Revision upto;            // everything through it has been looked at
   base::Revision pruned_through;  // what is at or below it is not there any more
+  // The first revision of this cell, if it was restored or forced and the page begins before that.
+  base::Revision restored_at = {};
 };
 
 struct SqlQuery {
