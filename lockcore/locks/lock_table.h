@@ -201,6 +201,8 @@ class LockTable {
   void for_each_key(std::string_view prefix, std::string_view after,
                     const std::function<bool(const base::KeyRow&)>& take,
                     const Rights& reader = {}) const;
+  // The names of a living lease's keys, in the order of their last changes.
+  void for_each_key_of(base::LeaseId id, const std::function<void(const std::string&)>& take) const;
   std::vector<PolicyInfo> policies() const;
   const base::PolicyRow* policy(const base::PolicyKey& key) const;  // null: there is none
   // Calls `visit` for every lease.

@@ -258,6 +258,14 @@ void LockTable::for_each_key(std::string_view prefix, std::string_view after,
   }
 }
 
+void LockTable::for_each_key_of(base::LeaseId id,
+                                const std::function<void(const std::string&)>& take) const {
+  const Lease& lease = *state_->leases.find_living(id);
+  for (const Key* key = lease.keys.front(); key != nullptr; key = KeysOfLease::next(key)) {
+    take(*key->name);
+  }
+}
+
 std::vector<PolicyInfo> LockTable::policies() const {
   std::vector<PolicyInfo> infos;
   for (const auto& [key, policy] : state_->policies.policies()) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -24,6 +25,11 @@ struct BlockerLists {
   };
   // The jobs inside its parent through which it blocks that, from the outermost to the waiting one.
   std::vector<NestedJob> nested_jobs;
+};
+// The added fields of a LeaseInfo.
+struct LeaseKeys {
+  std::vector<std::string> names;
+  std::optional<uint64_t> count;  // of all, since the list may be cut; nullopt: not reported
 };
 // The added fields of a NodeStatus.
 struct NodeTexts {

@@ -236,6 +236,11 @@ void write_fields(JsonWriter& out, const LeaseInfo& lease) {
   write_holds(out, lease.holds);
   out.count("waits", lease.waits).count("ageMs", lease.age.count());
   out.count("holdCount", lease.hold_count);
+  const auto keys = later_fields<LeaseKeys>(lease);
+  if (!keys.count) return;
+  out.begin_array("keys");
+  for (const std::string& name : keys.names) out.text({}, name);
+  out.end_array().count("keyCount", *keys.count);
 }
 
 void write_fields(JsonWriter& out, const Event& event) {

@@ -12,6 +12,7 @@
 #include "bindings/cli/text/queued_stderr.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
+#include "rpc/results/later_fields.h"
 
 namespace holdfast::cli {
 namespace {
@@ -176,12 +177,7 @@ void add_lease_ls(Verbs& verbs, CLI::App* group) {
   });
 }
 
-void print_text(Output& out, const LeaseInfo& lease) {
-  out.line(out.bold("lease " + lease.lease) + ": " + format_duration(lease.remaining) +
-           " left of " + format_duration(lease.ttl) + ", open for " + format_duration(lease.age));
-  out.line("owner: " + printable(where(lease.owner) + " " + who(lease.owner)));
-  out.line("holds: " + std::to_string(lease.hold_count) +
-           ", waits: " + std::to_string(lease.waits));
+void print_holds_of(Output& out, const LeaseInfo& lease) {
   if (lease.holds.empty()) return;
   Table holds({"LOCK", "TOKEN"});
   for (const auto& [lock, token] : lease.holds)
@@ -190,9 +186,29 @@ void print_text(Output& out, const LeaseInfo& lease) {
   print_left_out(out, lease.holds.size(), lease.hold_count);
 }
 
+void print_lease_keys(Output& out, const rpc::LeaseKeys& keys) {
+  if (keys.names.empty()) return;
+  Table names({"KEY"});
+  for (const std::string& name : keys.names) names.row({shown_name(name)});
+  names.print(out);
+  print_left_out(out, keys.names.size(), *keys.count);
+}
+
+void print_text(Output& out, const LeaseInfo& lease) {
+  const auto keys = rpc::later_fields<rpc::LeaseKeys>(lease);
+  out.line(out.bold("lease " + lease.lease) + ": " + format_duration(lease.remaining) +
+           " left of " + format_duration(lease.ttl) + ", open for " + format_duration(lease.age));
+  out.line("owner: " + printable(where(lease.owner) + " " + who(lease.owner)));
+  out.line("holds: " + std::to_string(lease.hold_count) +
+           ", waits: " + std::to_string(lease.waits) +
+           (keys.count ? ", keys: " + std::to_string(*keys.count) : ""));
+  print_holds_of(out, lease);
+  print_lease_keys(out, keys);
+}
+
 void add_show(Verbs& verbs, CLI::App* group) {
   auto id = std::make_shared<std::string>();
-  CLI::App* app = verbs.add_under(group, "show", "Show a lease and what is held under it",
+  CLI::App* app = verbs.add_under(group, "show", "Show a lease, with its locks and keys",
                                   "Example:\n  lockctl lease show \"$lease\"");
   add_text(app, "ID", *id, "The lease ID").type_name("").required();
   verbs.on(app, [id](Context& context) {

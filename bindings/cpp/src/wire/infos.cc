@@ -3,6 +3,7 @@
 
 #include "rpc/peer/peer_convert.h"
 #include "rpc/results/from_wire.h"
+#include "rpc/results/later_fields.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/wire_text.h"
 
@@ -121,7 +122,12 @@ Response barrier_of(wire::Operator::BarrierResults::Reader from) {
 
 Response lease_described(wire::Cell::LeaseResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
-  return rpc::lease_info(from.getLease());
+  LeaseInfo lease = rpc::lease_info(from.getLease());
+  if (!from.hasKeys()) return lease;
+  rpc::LeaseKeys keys{.names = {}, .count = from.getKeyCount()};
+  for (const auto name : from.getKeys()) keys.names.push_back(rpc::detail::text(name));
+  lease.spare.more = std::make_shared<rpc::LeaseKeys>(std::move(keys));
+  return lease;
 }
 
 Response leases_page(wire::Cell::LeasesResults::Reader from) {
