@@ -33,7 +33,7 @@ TABLE = {
     ("GET", "/v1/key"): ("nyyy", "name=a/key", ""),
     ("GET", "/v1/locks"): ("hyyy", "", "a/waited"),
     ("GET", "/v1/waits"): ("hyyy", "", "a/waited"),
-    ("GET", "/v1/keys"): ("hyyy", "", "a/key"),
+    ("GET", "/v1/keys"): ("nyyy", "", "a/key"),
     ("GET", "/v1/events"): ("hyyy", "", "a/waited"),
     ("GET", "/v1/policies"): ("hyyy", "", "a/closed/"),
     ("GET", "/v1/leases"): ("hhyh", "", "a/waited"),

@@ -23,6 +23,25 @@ def lease(shell):
 # -- key -------------------------------------------------------------------------------------------
 
 
+def test_a_put_without_the_keys_lease_is_rejected(shell, lease):
+    shell.object("key", "put", "worker/a", "ready", "--lease", lease)
+    done = shell.run("key", "put", "worker/a", "draining")
+    assert done.returncode == USAGE and f"lease {lease}; pass that lease, or delete" in done.stderr
+    assert shell.code("lease", "close", lease) == DONE
+    assert shell.objects("key", "ls", "worker/") == []
+
+
+def test_lease_show_lists_the_first_thousand_keys(shell, lease):
+    names = [f"shown/{i:04}" for i in range(1100)]
+    for first in range(0, len(names), 100):
+        puts = [["put", name, "", lease] for name in names[first:first + 100]]
+        assert shell.run("txn", input=json.dumps({"then": puts})).returncode == DONE
+    shown = shell.object("lease", "show", lease)
+    assert (shown["keys"], shown["keyCount"]) == (names[:1000], 1100)
+    assert shell.run("lease", "show", lease).stdout.splitlines()[2:] == [
+        "holds: 0, waits: 0, keys: 1100", "KEY", *names[:1000], "and 100 more"]
+
+
 def test_a_key_is_put_got_listed_and_deleted(shell):
     assert shell.code("key", "get", "k/a") == NO
     put = shell.words("key", "put", "k/a", "hello world")

@@ -433,7 +433,8 @@ def test_lease_show_and_ls(shell, lease):
     got = shell.object("acquire", "l/held", "--lease", lease)
     shown = shell.object("lease", "show", lease)
     assert set(shown) == {"lease", "ttlMs", "remainingMs", "openedAt", "owner", "holds", "waits",
-                          "ageMs", "holdCount"}
+                          "ageMs", "holdCount", "keys", "keyCount"}
+    assert shown["keys"] == [] and shown["keyCount"] == 0
     assert shown["ttlMs"] == 60_000 and 50_000 < shown["remainingMs"] <= 60_000
     assert is_now(shown["openedAt"]) and set(shown["owner"]) == OWNER
     assert shown["holds"] == [{"lock": "l/held", "token": got["token"]}] and shown["waits"] == 0

@@ -311,16 +311,18 @@ struct Run {
   uint64_t cell_time_ms = 1;
   size_t granted = 0;
   FeatureLevel level;
+  const FeatureLevel raised_level;
 
   explicit Run(uint64_t seed)
       : limits{.ends_per_batch = seed % 4 == 1 ? 1 : kMaxEndsPerBatch},
         workload(seed, steady),
-        level{seed % 4 == 0 ? 2u : 3u} {}
+        level{seed % 4 == 0 ? 2u : 3u},
+        raised_level(seed % 3 == 0 ? kPermitNumbersLevel : kFeatureLevel) {}
 
   void step() {
     Random& random = workload.random();
     cell_time_ms += random.chance(0.02) ? random.below(10'000) : random.below(20);
-    if (level.value == 3 && random.chance(0.003)) level = kPermitNumbersLevel;
+    if (level.value == 3 && random.chance(0.003)) level = raised_level;
     Batch batch{cell_time_ms, cell_time_ms * 3, {}, false, level};
     const uint64_t count = random.between(1, 4);
     for (uint64_t i = 0; i < count; ++i) batch.commands.push_back(workload.next(i == 0));

@@ -101,6 +101,48 @@ TEST_CASE("rules: verdicts, and walks that skip hidden names, agree with a scan"
   }
 }
 
+TEST_CASE("rules: a prefix is readable exactly if a name under it is") {
+  std::vector<std::string> names{""};
+  for (size_t i = 0; names[i].size() < 5; ++i) {
+    for (const char letter : {'a', 'b', '/', 'z'}) names.push_back(names[i] + letter);
+  }
+  std::erase_if(names, [](const std::string& name) { return validate_name(name).has_value(); });
+  const std::array prefixes{"", "a", "a/", "ab", "a/a", "a/a/", "a/b", "b", "b/"};
+  base::Random random(7);
+  for (int round = 0; round < 200; ++round) {
+    RuleTable table;
+    for (int i = 0; i < 4; ++i) {
+      table.set({{prefixes[random.below(prefixes.size())], random.chance(0.5) ? "alice" : "*"},
+                 random.chance(0.5) ? Right::kRead : Right::kNone});
+    }
+    const Rights rights(table, kAlice);
+    for (const char* prefix : prefixes) {
+      const bool has_readable = std::ranges::any_of(names, [&](const std::string& name) {
+        return name.starts_with(prefix) && rights.may_read(name);
+      });
+      REQUIRE(rights.refuse_prefix(prefix).has_value() != has_readable);
+    }
+  }
+}
+
+TEST_CASE("rules: a prefix may end inside a character") {
+  for (const std::string name : {"\u00a1", "\u0800", "\ud7ff", "\U00010000", "\U0010ffff"}) {
+    for (size_t length = 0; length <= name.size(); ++length) {
+      CHECK_FALSE(validate_prefix(name.substr(0, length)).has_value());
+    }
+  }
+  CHECK(validate_prefix("\xff").has_value());
+}
+
+TEST_CASE_FIXTURE(RuledTable, "rules: a key's event has the name that its client has now") {
+  root.send(EnableRules{false});
+  for (const char* name : {"alice", "bob"}) {
+    alice.by.name = name;
+    alice.send(Txn{{}, {{TxnOp::Kind::kPut, "a/k", "", {}, false}}, {}});
+    CHECK(table.take_changes().events->back().owner->proven.name == name);
+  }
+}
+
 TEST_CASE("rules: the index of bans agrees with the rules as they are set, changed and removed") {
   const Principal who{.name = "alice", .groups = {"@staff"}, .certificate = "cert:1"};
   const std::array<std::string, 4> by_precedence{"cert:1", "@staff", "alice", "@tls:any"};

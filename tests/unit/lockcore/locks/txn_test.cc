@@ -111,7 +111,7 @@ TEST_CASE_FIXTURE(TxnTest, "txn: a guard can say that a token holds a lock") {
 
 TEST_CASE_FIXTURE(TxnTest, "txn: a key goes with its lease, in the same slot, and tells of it") {
   done({put("k", "1", lease), put("l", "1", lease)});
-  done({put("l", "2")});  // bound to nothing any more
+  done({put("l", "2", client.open())});
   table.take_changes();
   CHECK(is<Done>(client.send(CloseLease{lease})));
   CHECK_FALSE(table.key("k").has_value());
@@ -121,6 +121,42 @@ TEST_CASE_FIXTURE(TxnTest, "txn: a key goes with its lease, in the same slot, an
   CHECK(events->at(1).type == EventType::kDelete);
   CHECK(events->at(1).name == "k");
   CHECK(events->at(1).cause == std::string("closed"));
+}
+
+TEST_CASE_FIXTURE(TxnTest, "txn: from level 7, a put can't take a key's lease away") {
+  done({put("k", "1", lease)});
+  const Compare is_false = compare(Target::kVersion, "k", Relation::kEqual, 0);
+  const std::vector<TxnOp> puts{put("other", "2"), put("k", "2")};
+  CHECK(code_of(client.send(Txn{{}, puts, {}})) == ErrorCode::kInvalidArgument);
+  CHECK(code_of(client.send(Txn{{is_false}, {}, puts})) == ErrorCode::kInvalidArgument);
+  CHECK_FALSE(table.key("other").has_value());
+  CHECK_FALSE(done(Txn{{is_false}, puts, {}}).succeeded);
+  CHECK(made("k") == "k0000000001");
+  CHECK(table.key("k")->lease == lease);
+
+  level = holdfast::base::kEndNotesLevel;
+  done(puts);
+  CHECK_FALSE(table.key("k")->lease);
+}
+
+TEST_CASE_FIXTURE(TxnTest, "txn: from level 7, its events have the token of the first guard") {
+  const Token first = client.acquired(lease, "x"), second = client.acquired(lease, "y");
+  const Txn txn{{compare(Target::kHolds, "x", Relation::kNotEqual, second.value),
+                 compare(Target::kHolds, "x", Relation::kEqual, first.value),
+                 compare(Target::kHolds, "y", Relation::kEqual, second.value)},
+                {put("k", "1", lease)},
+                {}};
+  done(txn);
+  const auto event = table.take_changes().events->back();
+  CHECK(event.token == first);
+  CHECK(event.lease == lease);
+  CHECK(event.owner == nullptr);  // the caller is unauthenticated
+
+  level = holdfast::base::kEndNotesLevel;
+  done(txn);
+  const auto old_event = table.take_changes().events->back();
+  CHECK_FALSE(old_event.token);
+  CHECK(old_event.owner == table.lease(lease)->owner);
 }
 
 TEST_CASE_FIXTURE(TxnTest, "txn: what can't be done as a whole leaves no trace") {

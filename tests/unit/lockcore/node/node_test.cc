@@ -157,11 +157,25 @@ TEST_CASE("node: a follower that no leader answers says so, and who leads answer
   cut_off(bench, follower);
   const ClientRef cut = bench.read_here(follower);
   const ClientRef own = bench.read_here(leader);
-  bench.pass_ms(400);
+  bench.pass_ms(1'100);  // its election timeout has passed
   REQUIRE(bench.answers.reads.contains(cut));
   CHECK(bench.answers.reads[cut].error->code == ErrorCode::kNotLeader);
   REQUIRE(bench.answers.reads.contains(own));
   CHECK_FALSE(bench.answers.reads[own].error);
+}
+
+TEST_CASE("node: a follower that hears its leader waits long for a read index, but not forever") {
+  Bench bench(3);
+  const uint32_t follower = (bench.elect() + 1) % 3;
+  bench.lost = [](uint32_t, uint32_t, const paxos::Message& message) {
+    return std::holds_alternative<paxos::ReadIndexReply>(message);
+  };
+  const ClientRef ref = bench.read_here(follower);
+  bench.pass_ms(2'000);
+  CHECK_FALSE(bench.answers.reads.contains(ref));
+  bench.pass_ms(1'100);
+  REQUIRE(bench.answers.reads.contains(ref));
+  CHECK(bench.answers.reads[ref].error->code == ErrorCode::kNotLeader);
 }
 
 TEST_CASE("node: a leader that was stopped reads the renewals in its sockets before it expires") {
