@@ -60,5 +60,6 @@ def test_later_reads_of_keys_do_not_starve_earlier_ones(cell):
 
 
 def test_lockctl_sql_reads_at_a_follower(cell):
-    done = cell.lockctl("sql", "SELECT key FROM keys", endpoints=cell.nodes[cell.follower()].address)
+    follower = cell.nodes[cell.follower()].address
+    done = cell.lockctl("sql", "SELECT key FROM keys", endpoints=follower)
     assert done.returncode == 0, done.stderr

@@ -70,8 +70,6 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"guard_holds_always", "G2", 400, "a guard doesn't see that a token holds a lock no more"},
     {"put_keeps_the_lease", "M1", 100, "a put doesn't change the lease that the key ends with"},
     {"put_drops_the_lease", "M1", 100, "a put without a lease makes an ephemeral key permanent"},
-    {"key_event_names_the_lease", "M1", 100, "a write is attributed to the key's lease"},
-    {"former_name_writes", "M1", 800, "a write is attributed to its client's former name"},
     {"keys_outlive_their_lease", "M1", 100, "keys stay when their lease ends"},
     {"sequence_begins_anew", "M1", 400, "a sequence without keys begins anew"},
     {"sequence_takes_a_place", "G10", 800, "a sequence's put counts as taking a key's place"},
@@ -124,6 +122,8 @@ constexpr std::array kOfSlices = std::to_array<Mutant>({
 });
 
 constexpr std::array kOfTenants = std::to_array<Mutant>({
+    {"key_event_names_the_lease", "M1", 100, "a write is attributed to the key's lease"},
+    {"former_name_writes", "M1", 800, "a write is attributed to its client's former name"},
     {"removed_rule_stays_recorded", "S2", 800, "a rule that was removed stays in the record"},
     {"group_wins_over_name", "A4", 800, "a group's rule wins over the name's own"},
     {"ban_is_a_plain_rule", "A4", 800, "a longer rule wins over a ban"},

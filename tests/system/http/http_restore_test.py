@@ -22,4 +22,5 @@ def test_a_watch_from_before_a_restore_fails_but_the_history_can_be_read():
                 assert response.body["error"]["oldest"] == str(first)
         assert api.get("events", after=first - 1, waitMs=1).ok()["items"][0]["cause"] == "new cell"
         for query in {"after": 1}, {"after": 0, "waitMs": 1}:
-            assert api.get("events", prefix="workers/", **query).ok()["items"][0]["value"] == "first"
+            events = api.get("events", prefix="workers/", **query).ok()["items"]
+            assert events[0]["value"] == "first"

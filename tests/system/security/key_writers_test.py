@@ -25,7 +25,7 @@ def test_a_keys_event_names_its_writer_and_only_a_leases_end_names_the_owner(tmp
                 ("delete", "admin", "0", lease), ("put", "worker", token, ""),
                 ("put", "worker", token, lease), ("delete", "worker", "0", lease)], source
             deleted = cell.change("history", "w/a").splitlines()[-1]
-            assert deleted.split()[2:] == ["delete", "w/a", "-", "admin"]
+            assert deleted.split()[-4:] == ["delete", "w/a", "-", "[admin]"]
             cell.wait_recorded()
             cell.restart(1, "required")
 
