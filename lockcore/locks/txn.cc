@@ -174,15 +174,13 @@ OpResult LockTable::State::carry_out(const TxnOp& op, const std::optional<KeyWri
 
 base::KeyRow LockTable::State::put_key(const TxnOp& op, const std::optional<KeyWriter>& writer) {
   const base::Revision revision = advance();
-  const std::string name = op.sequential ? keys.next_name(op.key, revision) : op.key;
+  std::string numbered = op.sequential ? keys.next_name(op.key, revision) : std::string();
   meta.sequence_floor = keys.sequence_floor();
   Lease* lease = op.lease ? leases.find(op.lease) : nullptr;
-  const Key& key = keys.put(name, op.value, lease, revision);
+  const Key& key = keys.put(op.sequential ? numbered : op.key, op.value, lease, revision);
   log_key_event(EventType::kPut, key, revision, key.version == 1 ? "created" : "changed", writer);
-  base::KeyRow row = key_row(key);
-  row.value.clear();
-  if (!op.sequential) row.key.clear();
-  return row;
+  // The response omits what the client has sent.
+  return {std::move(numbered), {}, key.create, key.revision, key.version, op.lease};
 }
 
 void LockTable::State::delete_key(const Key& key, const char* cause,
