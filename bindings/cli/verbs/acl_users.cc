@@ -29,6 +29,16 @@ std::optional<Owner> owner_of(Cell& cell, const std::string& lease) {
   }
 }
 
+// Returns none if the caller may read none. The cell then rejects, and records, the change itself.
+std::vector<KeyValue> readable_keys(Cell& cell, const std::string& prefix) {
+  try {
+    return cell.keys(prefix);
+  } catch (const Error& error) {
+    if (error.code() != Code::permission_denied) throw;
+    return {};
+  }
+}
+
 bool is_pruned(Cell& cell) {
   try {
     cell.events({.after = 1, .limit = 1});
@@ -66,7 +76,7 @@ std::vector<std::string> leases_without_use(Cell& cell, const locks::RuleTable& 
     for (const Waiter& waiter : lock.waiters) look_at(waiter, "waits for");
   }
   std::map<std::string, std::optional<Owner>> owners;  // by lease
-  for (const KeyValue& key : cell.keys(prefix)) {
+  for (const KeyValue& key : readable_keys(cell, prefix)) {
     if (key.lease.empty()) continue;
     const auto [entry, is_new] = owners.try_emplace(key.lease);
     if (is_new) entry->second = owner_of(cell, key.lease);

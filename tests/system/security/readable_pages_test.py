@@ -76,6 +76,11 @@ def test_the_library_and_lockctl_report_the_rejection(cell, app):
     assert "empty path part" in cell.lockctl("history", "/open").stderr
 
 
+def test_acl_set_names_the_missing_admin_right_although_it_lists_keys_first(cell, app):
+    done = lockctl("--endpoints", cell.endpoints, *flags(app), "acl", "set", "x", "theirs/", "use")
+    assert done.returncode == 77 and "app may not administer theirs/" in done.stderr
+
+
 def test_every_change_of_the_rules_ends_a_poll_with_a_new_version(cell, api):
     changes = [("set", "app", "open/eu/", "none"), ("set", "app", "open/eu/", "read"),
                ("rm", "app", "open/eu/"), ("disable",), ("enable", "--force")]
@@ -87,7 +92,8 @@ def test_every_change_of_the_rules_ends_a_poll_with_a_new_version(cell, api):
             assert concurrent.futures.wait([waiting], 0.2).not_done
             cell.change("acl", *change)
             # The second poll begins after the change, which therefore can't wake it.
-            pages = [waiting.result(20).ok(), pool.submit(api.get, "events", **poll).result(20).ok(),
+            late = pool.submit(api.get, "events", **poll)
+            pages = [waiting.result(20).ok(), late.result(20).ok(),
                      api.get("keys", prefix="open/").ok()]
             (version,) = {page["rulesVersion"] for page in pages}
             assert version != before["rulesVersion"], change
