@@ -114,17 +114,17 @@ def test_a_new_client_rejects_the_revisions_that_each_restore_rolled_back(daemon
     assert reported == {first_revision(daemons)}
 
 
-def test_a_watch_can_start_after_the_revision_of_a_restored_key(daemons, cell, backup):
-    """Reading the key again gives the same revision, so its reader would fail for ever."""
+def test_a_watch_from_a_revision_that_the_backup_contains_fails(daemons, cell, backup):
+    """It would miss the ephemeral keys that the restore has deleted."""
     daemons.restore(backup)
     with holdfast.connect(daemons.endpoints, timeout=LONG) as new:
-        watches = [each.watch("config/", each.get("config/mode").revision + 1)
-                   for each in (cell, new)]
-        put = cell.put("config/mode", "new")
-        assert [watch.next(LONG).revision for watch in watches] == [put.revision] * 2
+        for each in cell, new:
+            last = each.get("config/mode").revision
+            for revision in last, last + 1:
+                assert oldest_of(each.watch("config/", revision)) == first_revision(daemons)
 
 
-def test_a_watch_can_start_at_the_oldest_event_of_a_pruned_backup(daemons, cell):
+def test_only_the_history_can_start_at_the_oldest_event_of_a_pruned_backup(daemons, cell):
     cell.put("config/mode", "pruned")
     daemons.wait_recorded()
     daemons.stop(1)
@@ -136,7 +136,8 @@ def test_a_watch_can_start_at_the_oldest_event_of_a_pruned_backup(daemons, cell)
     daemons.restore(daemons.save_backup())
     with pytest.raises(holdfast.Compacted) as gap:
         cell.history(since=2)
-    assert cell.watch("config/", gap.value.oldest).next(LONG).revision == kept.revision
+    assert cell.history("config/mode", since=gap.value.oldest)[0].revision == kept.revision
+    assert oldest_of(cell.watch("config/", gap.value.oldest)) == first_revision(daemons)
 
 
 def test_a_watch_that_is_opened_during_a_restore_fails(daemons, cell, backup):

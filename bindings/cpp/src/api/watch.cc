@@ -5,6 +5,7 @@
 
 #include "bindings/cpp/src/api/history_pages.h"
 #include "bindings/cpp/src/api/reading.h"
+#include "lockcore/base/kinship.h"
 
 namespace holdfast {
 namespace detail {
@@ -15,9 +16,7 @@ namespace {
 constexpr size_t kMaxQueued = 4096;
 // How long a question waits at the cell when nothing happens.
 constexpr uint32_t kPollMs = 30'000;
-// S5: a new cell's revisions start about 2^30 or more above those of its backup. This is less than
-// that jump, and far more than the number of events that a history keeps (S7).
-constexpr uint64_t kRevisionGap = uint64_t{1} << 28;
+using base::kRevisionGap;
 
 bool is_grant(const Event& event) {
   return event.type == "grant";
@@ -75,10 +74,6 @@ void Feed::read(client::EventsRequest request, void (Feed::*on_response)(const E
     const auto* failure = std::get_if<Failure>(&outcome);
     if (failure == nullptr)
       return std::invoke(on_response, self, std::get<client::EventsResponse>(outcome));
-    // The cursor's own event is pruned. The poll reports whether later ones are missing too.
-    if (failure->code == Code::compacted && on_response == &Feed::on_event_at_cursor) {
-      return self->accept_cursor();
-    }
     self->fail(to_error(*failure));
   };
   const Ref ref = engine.expect(std::move(on_outcome));
@@ -140,15 +135,7 @@ void Feed::check_cursor(const EventsPage& now) {
   }
   // Cursor 0 asks for whatever the history contains.
   if (cursor == 0 || newest - cursor < kRevisionGap) return accept_cursor();
-  if (opened_in != 0 && opened_in != router().cell_id()) return reject_cursor(newest);
-  read({.query = {.after = cursor - 1, .limit = 1}}, &Feed::on_event_at_cursor);
-}
-
-// A restored cell has the events and key revisions of its backup. A revision that was rolled back
-// lies in the jump, so the next event is far away.
-void Feed::on_event_at_cursor(const EventsPage& page) {
-  if (page.upto - cursor >= kRevisionGap) return reject_cursor(page.revision);
-  accept_cursor();
+  reject_cursor(newest);
 }
 
 void Feed::accept_cursor() {

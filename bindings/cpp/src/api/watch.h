@@ -41,7 +41,6 @@ struct Feed : std::enable_shared_from_this<Feed> {
   void filter_terms(EventsPage page);
   void deliver(const EventsPage& page);
   void check_cursor(const EventsPage& now);
-  void on_event_at_cursor(const EventsPage& page);
   void accept_cursor();
   void reject_cursor(uint64_t newest);
   void on_first_event(const EventsPage& page);
@@ -52,8 +51,6 @@ struct Feed : std::enable_shared_from_this<Feed> {
   Engine& engine;
   const std::string name;
   const bool exact;
-  // The client's cell when the feed was made; 0: none yet.
-  const uint64_t opened_in = router().cell_id();
   uint64_t cursor;          // everything through it was handed to the readers
   uint64_t cell_id;         // the cell that issued `cursor`; 0: not known yet
   client::CallId call = 0;  // the question under way
