@@ -40,6 +40,7 @@ void escape_locks(const std::vector<Blocker>& blockers, std::string& text) {
 }  // namespace
 
 std::string shown_name(std::string_view name) {
+  if (is_printable_ascii(name) && name.find(' ') == name.npos) return std::string(name);
   const std::vector<Character> all = characters_of(name);
   const auto [odd_from, odd_to] = not_composed(name, all);
   const size_t inner_from = std::find_if_not(all.begin(), all.end(), is_blank) - all.begin();

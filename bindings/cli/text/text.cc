@@ -122,6 +122,7 @@ std::string format_age(int64_t unix_ms) {
 }
 
 std::string printable(std::string_view text) {
+  if (is_printable_ascii(text)) return std::string(text);
   std::string out;
   for (const Character& character : characters_of(text)) {
     if (character.is_invisible()) {
@@ -136,6 +137,7 @@ std::string printable(std::string_view text) {
 }
 
 size_t display_width(std::string_view text) {
+  if (is_printable_ascii(text)) return text.size();
   size_t width = 0;
   for (const Character& character : characters_of(text)) {
     const int columns = character.valid ? wcwidth(static_cast<wchar_t>(character.code)) : 1;

@@ -2,6 +2,7 @@
 
 #include <utf8proc.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdio>
 #include <cstdlib>
@@ -45,6 +46,10 @@ std::string Character::escaped() const {
     snprintf(text.data(), text.size(), "\\U%08x", number);
   }
   return text.data();
+}
+
+bool is_printable_ascii(std::string_view text) {
+  return std::ranges::all_of(text, [](char byte) { return byte >= ' ' && byte <= '~'; });
 }
 
 std::vector<Character> characters_of(std::string_view text) {

@@ -26,4 +26,7 @@ std::vector<Character> characters_of(std::string_view text);
 // Converts to Unicode's composed form (NFC). Invalid UTF-8 is returned unchanged.
 std::string to_nfc(std::string_view text);
 
+// Such text needs no decoding, which would dominate the time of a long listing.
+bool is_printable_ascii(std::string_view text);
+
 }  // namespace holdfast::cli
