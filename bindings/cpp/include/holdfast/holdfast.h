@@ -307,6 +307,7 @@ class GrantFuture;
 class PendingAcquire;
 class Watch;
 class Observer;
+class KeyObserver;
 
 // A std::optional of grants that can be tested only after it is stored, because a temporary would
 // release its locks before `work()` runs in `if (lock.try_acquire()) work();`. It adds no data, so
@@ -334,6 +335,7 @@ struct GrantState;
 struct Wait;
 struct WatchState;
 struct ObserverState;
+struct KeyObserverState;
 }  // namespace detail
 
 // A connection to a cell: finds and follows the leader, reconnects, retries what is safe. One
@@ -485,12 +487,13 @@ class HOLDFAST_API Cell {
 
   // -- small keys ---------------------------------------------------------------------------------
   // Keys have names like locks, and values up to 64 KiB. Reads are linearizable unless `stale` is
-  // asked for; `as_of`, if given, is told how old the answer is. A long list is read in pages, so
-  // it can show part of a transaction, and `as_of` has the lowest revision of its pages.
+  // asked for; `as_of`, if given, is told how old the answer is. A list shows one moment.
   std::optional<KeyValue> get(std::string_view key, ReadOptions options = {},
                               AsOf* as_of = nullptr);
   std::vector<KeyValue> keys(std::string_view prefix = "", ReadOptions options = {},
                              AsOf* as_of = nullptr);  // ascending
+  // Doesn't contact the cell: the observer's first next() does.
+  KeyObserver observe_keys(std::string_view prefix);
   // The key as it is now. Errors: conflict (its guard didn't hold), lease_not_found,
   // resource_exhausted.
   KeyValue put(std::string_view key, std::string value, PutOptions options = {});
@@ -624,6 +627,24 @@ class HOLDFAST_API Observer {
   std::shared_ptr<detail::ObserverState> state_;
 };
 
+// Follows the keys under a prefix. It may skip states, but never shows part of a transaction. It
+// waits through outages, and continues in a restored cell. Copies share one stream, on which only
+// one call may wait at a time. Destroying the last copy closes it.
+class HOLDFAST_API KeyObserver {
+ public:
+  // Waits until the keys differ from those of the previous call, and returns the changes, sorted by
+  // name. The first call returns all keys, even if there are none. nullopt: the observer or its
+  // Cell is closed. Errors: permission_denied, unauthenticated, invalid_argument.
+  std::optional<std::vector<KeyChange>> next();
+  void next_async(Callback<std::vector<KeyChange>> done);  // neither value nor error: closed
+  void close();                                            // twice is fine
+
+ private:
+  friend class Cell;
+  explicit KeyObserver(std::shared_ptr<detail::KeyObserverState> state);
+  std::shared_ptr<detail::KeyObserverState> state_;
+};
+
 // One acquire or conversion that waits.
 class HOLDFAST_API PendingAcquire {
  public:
@@ -657,6 +678,10 @@ class HOLDFAST_API Session {
   using AllDone = std::function<void(std::optional<std::vector<Grant>> grants, const Error* error)>;
   PendingAcquire acquire_all_async(std::vector<LockWish> wishes, std::optional<nanoseconds> timeout,
                                    AllDone done, Agent agent = Agent::create());
+  // As Cell::txn_async(), but a session's transactions run in order, and each is retried until the
+  // session ends. It then fails with lease_lost, and may have been applied.
+  void txn_async(std::vector<Compare> compare, std::vector<TxnOp> then, std::vector<TxnOp> orelse,
+                 Callback<TxnResult> done);
 
   std::string lease() const;   // as lockctl takes it
   std::string secret() const;  // hex
@@ -691,6 +716,9 @@ class HOLDFAST_API Session {
   // The same, but fails with lease_lost if the lease had already ended, as when another client has
   // closed it since the last renewal.
   void close_checked_async(Finished done);
+  // Closes the lease of a session that is over, which close() leaves to expire. Its locks are then
+  // free at once, so first stop all work under them. Succeeds if the lease is already gone.
+  void close_lease_async(Finished done);
   // Stops renewing. The lease ends by its TTL, unless another program renews it by its id.
   OpenedLease detach();
 

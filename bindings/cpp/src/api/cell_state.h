@@ -9,6 +9,7 @@
 #include <semaphore.h>
 
 #include <atomic>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -116,6 +117,7 @@ struct SessionState {
   const client::SessionId id;
   const base::LeaseId lease;
   const std::string secret;
+  const uint64_t cell_id;                              // of the cell that issued the lease
   const std::shared_ptr<client::Certainty> certainty;  // ended: closed, detached or lost
   std::atomic<uint64_t> ttl_ms;
   std::atomic<Deadline> deadline;   // the certainty for programs
@@ -126,6 +128,8 @@ struct SessionState {
   std::function<void()> on_suspended, on_resumed;                        // engine
   // engine: the calls of wait_held(). Each returns true once it has told its caller.
   std::vector<std::function<bool()>> waiters;
+  // engine: the calls of txn_async(). The first one is in progress.
+  std::list<std::pair<locks::Txn, Engine::Done>> txns;
 };
 
 // An acquire or a conversion. Its time counts from the program's call.

@@ -1,19 +1,18 @@
 // Cell: small keys and transactions.
 #include <holdfast/holdfast.h>
 
-#include <algorithm>
+#include <memory>
+#include <utility>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/api/mirror.h"
 #include "bindings/cpp/src/api/reading.h"
 #include "lockcore/base/lease_text.h"
-#include "lockcore/base/limits.h"
 #include "rpc/results/from_wire.h"
 
 namespace holdfast {
 
 namespace {
-
-using detail::CellState;
 
 locks::Compare to_core(Compare compare) {
   using Target = locks::Compare::Target;
@@ -72,24 +71,25 @@ TxnResult to_result(locks::TxnDone done) {
   return result;
 }
 
-using KeyList = Cell::Dated<std::vector<KeyValue>>;
+locks::Txn to_core(std::vector<Compare> compare, std::vector<TxnOp> then,
+                   std::vector<TxnOp> orelse) {
+  locks::Txn txn;
+  for (Compare& each : compare) txn.compare.push_back(to_core(std::move(each)));
+  txn.then = to_core(std::move(then));
+  txn.orelse = to_core(std::move(orelse));
+  return txn;
+}
 
-// Each page shows a different moment, so the list is only as recent as its oldest page. That need
-// not be the first one, because stale pages can come from different nodes.
-void read_keys(const std::shared_ptr<CellState>& cell, client::KeysRequest request, KeyList before,
-               Callback<KeyList> done) {
-  auto on_page = [cell, request, list = std::move(before), done](
-                     std::optional<client::KeysPage> page, const Error* error) mutable {
-    if (error != nullptr) return done(std::nullopt, error);
-    list.as_of.revision = std::min(list.as_of.revision, page->as_of.revision);
-    list.as_of.age_ms = std::max(list.as_of.age_ms, page->as_of.age_ms);
-    const bool more = page->more && !page->keys.empty();
-    std::move(page->keys.begin(), page->keys.end(), std::back_inserter(list.value));
-    if (!more) return done(std::move(list), nullptr);
-    request.after = list.value.back().key;
-    read_keys(cell, std::move(request), std::move(list), std::move(done));
+// One at a time, because the retry of a transaction could otherwise take effect after a later one.
+void send_oldest_txn(const std::shared_ptr<detail::SessionState>& session) {
+  auto send = [session](Core& core, Ref ref, Instant now, Effects& fx) {
+    core.txn(ref, session->id, std::move(session->txns.front().first), now, fx);
   };
-  cell->start(detail::reading(request), detail::report_value<client::KeysPage>(std::move(on_page)));
+  session->cell->start(std::move(send), [session](client::Outcome&& outcome) {
+    session->txns.front().second(std::move(outcome));
+    session->txns.pop_front();
+    if (!session->txns.empty()) send_oldest_txn(session);
+  });
 }
 
 }  // namespace
@@ -116,9 +116,18 @@ std::optional<KeyValue> Cell::get(std::string_view key, ReadOptions options, AsO
 // NOLINTNEXTLINE(performance-unnecessary-value-param): the public signature stays
 void Cell::keys_async(std::string_view prefix, ReadOptions options,
                       Callback<Dated<std::vector<KeyValue>>> done) {
-  read_keys(state_,
-            {std::string(prefix), {}, base::kMaxListedRows, options.stale, options.anywhere},
-            {.value = {}, .as_of = {.revision = UINT64_MAX}}, detail::or_ignore(std::move(done)));
+  using detail::Mirror;
+  done = detail::or_ignore(std::move(done));
+  auto mirror =
+      std::make_shared<Mirror>(*state_->engine, std::string(prefix), options, Mirror::Use::kList);
+  Finished on_listed = [mirror, kept_open = state_, done = std::move(done)](const Error* error) {
+    if (error != nullptr) return done(std::nullopt, error);
+    done(Dated<std::vector<KeyValue>>{mirror->take_keys(), mirror->as_of()}, nullptr);
+  };
+  if (state_->run([mirror](Finished taken) { mirror->update(std::move(taken)); }, on_listed))
+    return;
+  const Error closed = detail::to_error(client::cell_closed());
+  on_listed(&closed);
 }
 
 std::vector<KeyValue> Cell::keys(std::string_view prefix, ReadOptions options, AsOf* as_of) {
@@ -131,15 +140,23 @@ std::vector<KeyValue> Cell::keys(std::string_view prefix, ReadOptions options, A
 
 void Cell::txn_async(std::vector<Compare> compare, std::vector<TxnOp> then,
                      std::vector<TxnOp> orelse, Callback<TxnResult> done) {
-  locks::Txn txn;
-  for (Compare& each : compare) txn.compare.push_back(to_core(std::move(each)));
-  txn.then = to_core(std::move(then));
-  txn.orelse = to_core(std::move(orelse));
+  locks::Txn txn = to_core(std::move(compare), std::move(then), std::move(orelse));
   state_->start(
       [txn = std::move(txn)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
         core.command(ref, std::move(txn), now, fx);
       },
       detail::report_as<locks::TxnDone>(std::move(done), to_result));
+}
+
+void Session::txn_async(std::vector<Compare> compare, std::vector<TxnOp> then,
+                        std::vector<TxnOp> orelse, Callback<TxnResult> done) {
+  locks::Txn txn = to_core(std::move(compare), std::move(then), std::move(orelse));
+  auto enqueue = [session = state_, txn = std::move(txn)](client::Engine::Done taken) mutable {
+    session->txns.emplace_back(std::move(txn), std::move(taken));
+    if (session->txns.size() == 1) send_oldest_txn(session);
+  };
+  client::Engine::Done report = detail::report_as<locks::TxnDone>(std::move(done), to_result);
+  if (!state_->cell->run(std::move(enqueue), report)) report(client::cell_closed());
 }
 
 TxnResult Cell::txn(std::vector<Compare> compare, std::vector<TxnOp> then,

@@ -14,7 +14,6 @@ namespace {
 
 // The type of an event that only reread_leader() creates. Its token is 0 if there is no leader.
 constexpr std::string_view kReread = "reread";
-constexpr base::Duration kRereadPause = base::Duration::from_ms(100);
 
 bool ends_a_hold(const Event& event) {
   return event.type == "release" || event.type == "expire" || event.type == "force";
@@ -46,9 +45,7 @@ void read_for(const std::weak_ptr<WatchState>& observed, client::RepeatableReque
     const auto watch = observed.lock();
     if (watch == nullptr) return;
     if (result) return on_result(*watch, *result);
-    if (error->code() != Code::unavailable && error->code() != Code::timeout) {
-      return watch->fail(*error);
-    }
+    if (!is_outage(error->code())) return watch->fail(*error);
     watch->cell->engine->call_at(rpc::boottime_now() + kRereadPause,
                                  [observed] { reread_leader(observed); });
   };

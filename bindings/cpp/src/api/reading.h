@@ -7,6 +7,15 @@
 
 namespace holdfast::detail {
 
+// How long a poll for events waits at the cell when nothing happens.
+constexpr uint32_t kPollMs = 30'000;
+// The pause before an observer retries a failed read.
+constexpr base::Duration kRereadPause = base::Duration::from_ms(100);
+
+inline bool is_outage(Code code) {
+  return code == Code::unavailable || code == Code::timeout;
+}
+
 inline auto reading(client::RepeatableRequest request) {
   return
       [request = std::move(request)](Core& core, Ref ref, base::Instant now, Effects& fx) mutable {

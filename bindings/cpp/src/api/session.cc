@@ -7,6 +7,7 @@
 #include "bindings/cpp/src/api/cell_state.h"
 #include "bindings/cpp/src/api/loss_forwarder.h"
 #include "bindings/cpp/src/core/lease_time.h"
+#include "bindings/cpp/src/core/router.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/locks/validate.h"
 
@@ -20,6 +21,7 @@ SessionState::SessionState(std::shared_ptr<CellState> own_cell, SessionOptions o
       id(opened.session),
       lease(opened.lease),
       secret(opened.secret),
+      cell_id(cell->engine->core().router().cell_id()),
       certainty(opened.certainty),
       ttl_ms(opened.ttl_ms),
       deadline(to_deadline(opened.deadline)),
@@ -239,6 +241,18 @@ void Session::close_async(Finished done) {
 
 void Session::close() {
   detail::wait_for_finished(*state_->cell, [&](Finished done) { close_async(std::move(done)); });
+}
+
+void Session::close_lease_async(Finished done) {
+  auto close = [session = state_](Core& core, Ref ref, Instant now, Effects& fx) {
+    // In another cell, the lease's ID may belong to another client.
+    if (core.router().cell_id() != session->cell_id) return fx.complete(ref, client::Done{});
+    core.close(ref, {0, session->lease}, now, fx);
+  };
+  auto on_closed = [done = detail::or_ignore(std::move(done))](const Error* error) {
+    done(error != nullptr && error->code() == Code::lease_not_found ? nullptr : error);
+  };
+  state_->cell->start(std::move(close), detail::report(std::move(on_closed)));
 }
 
 OpenedLease Session::detach() {

@@ -14,8 +14,6 @@ namespace {
 
 // Events that wait for a slow reader. Beyond that they wait at the cell.
 constexpr size_t kMaxQueued = 4096;
-// How long a question waits at the cell when nothing happens.
-constexpr uint32_t kPollMs = 30'000;
 using base::kRevisionGap;
 
 bool is_grant(const Event& event) {
@@ -96,8 +94,7 @@ void Feed::filter_terms(EventsPage page) {
     if (self->readers.empty()) return;
     if (self->cell_id != self->router().cell_id()) return self->ask();
     if (const auto* failure = std::get_if<Failure>(&outcome)) {
-      const bool is_outage = failure->code == Code::unavailable || failure->code == Code::timeout;
-      return is_outage ? self->ask() : self->fail(to_error(*failure));
+      return is_outage(failure->code) ? self->ask() : self->fail(to_error(*failure));
     }
     const LockInfo& lock = std::get<LockInfo>(outcome);
     std::erase_if(page.events, [&](const Event& event) {

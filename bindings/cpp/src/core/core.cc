@@ -100,6 +100,14 @@ void Core::set_value(Ref ref, SetValueCall call, Instant now, Effects& fx) {
   end_event(fx);
 }
 
+void Core::txn(Ref ref, SessionId session, locks::Txn body, Instant now, Effects& fx) {
+  CoreState& s = begin_event(now);
+  if (s.living(session, ref, fx) != nullptr) {
+    s.submit(OpKind::kTxn, ref, session, base::kNever, std::move(body));
+  }
+  end_event(fx);
+}
+
 void Core::command(Ref ref, locks::Body body, Instant now, Effects& fx) {
   CoreState& s = begin_event(now);
   const OpKind kind = std::holds_alternative<locks::Txn>(body) ? OpKind::kTxn : OpKind::kCommand;

@@ -109,6 +109,8 @@ class Core {
   // NotAcquired: the hold is as it was.
   CallId convert(Ref ref, ConvertCall call, base::Instant now, Effects& fx);
   void set_value(Ref ref, SetValueCall call, base::Instant now, Effects& fx);  // Done
+  // Has no timeout: it is retried until the session ends. TxnDone.
+  void txn(Ref ref, SessionId session, locks::Txn body, base::Instant now, Effects& fx);
   // Any command that belongs to no session. TxnDone for a Txn, else Done.
   void command(Ref ref, locks::Body body, base::Instant now, Effects& fx);
   // Changes the TTL, and then renews. Renewed.

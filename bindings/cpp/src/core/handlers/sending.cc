@@ -14,6 +14,9 @@ namespace {
 bool any_node_answers(const Request& request) {
   if (const auto* get = std::get_if<GetRequest>(&request)) return get->stale || get->anywhere;
   if (const auto* keys = std::get_if<KeysRequest>(&request)) return keys->stale || keys->anywhere;
+  if (const auto* events = std::get_if<EventsRequest>(&request)) {
+    return events->stale && events->wait_ms == 0;  // a poll could wait at an isolated node
+  }
   return std::holds_alternative<SqlRequest>(request) ||
          std::holds_alternative<WhoamiRequest>(request);
 }
