@@ -28,6 +28,12 @@ struct KeyValue {
 #endif
 };
 
+// What a KeyObserver reports about one key.
+struct KeyChange {
+  std::string key;
+  std::optional<KeyValue> pair;  // nullopt: the key is gone
+};
+
 enum class Relation { equal, not_equal, less, greater };
 
 // A guard of a transaction. A key that isn't there has version, revision and create_revision 0; it

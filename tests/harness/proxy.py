@@ -22,6 +22,7 @@ class Proxy:
         self._targets = itertools.cycle(map(self._pair, target.split(",")))
         self._answers = answers
         self._until_loss = loses
+        self.downloaded = 0  # the bytes that the target has sent
         self._far = set()  # the target's ends
         self._cut = threading.Event()
         self._wake, self._woken = socket.socketpair()
@@ -83,6 +84,7 @@ class Proxy:
             if source in self._far:
                 data = data if self._until_loss != 0 else b""
                 self._until_loss -= 1
+                self.downloaded += len(data)
             to.sendall(data)
         except OSError:
             data = b""

@@ -66,6 +66,7 @@ from holdfast._runtime.errors import (
     Timeout,
     Unavailable,
 )
+from holdfast._runtime.key_observer import KeyObserver
 from holdfast._runtime.keys import Drain, KeyValue, Limits, Quota, TxnResult
 from holdfast._runtime.tls import TLS, Identity
 from holdfast._runtime.values import (
@@ -94,7 +95,7 @@ __all__ = [
     "LeaseInfo", "LeaseLost", "Limits", "Lock", "LockDelay", "LockError", "LockInfo", "LockLost",
     "LockTimeout", "NodeStatus", "NotHeld", "Observer", "Owner", "PermissionDenied", "Quota",
     "ResourceExhausted", "Session", "SqliteFence", "Timeout", "TxnResult", "Unavailable", "Waiter",
-    "Watch", "Why", "connect", "Identity", "TLS", "Finding", "Ending",
+    "Watch", "Why", "connect", "Identity", "TLS", "Finding", "Ending", "KeyObserver",
     "Barrier", "Counter", "DoubleBarrier", "Latch", "Party", "Queue", "only_one",
 ]
 

@@ -26,8 +26,10 @@ from holdfast._aio.lead import lead
 from holdfast._aio.lock import Election, Grant, Lock, facade_of
 from holdfast._aio.recipes import Barrier, Counter, DoubleBarrier, Latch, Party, Queue
 from holdfast._aio.steps import Done, Facade, awaited, drive
-from holdfast._aio.watch import Observer, Watch
+from holdfast._aio.watch import KeyObserver, Observer, Watch
+from holdfast._locks.lead import Candidate
 from holdfast._locks.modes import Mode
+from holdfast._locks.register import Registration
 from holdfast._runtime.agent import awaiting_agent
 from holdfast._runtime.durations import Duration
 from holdfast._runtime.keys import Bytes, Compare
@@ -36,8 +38,8 @@ from holdfast._runtime.steps import steps_of
 if TYPE_CHECKING:
     from types import TracebackType
 
-__all__ = ["Barrier", "Cell", "Counter", "DoubleBarrier", "Election", "Grant", "Latch", "Lock",
-           "Observer", "Party", "Queue", "Session", "Watch", "connect"]
+__all__ = ["Barrier", "Cell", "Counter", "DoubleBarrier", "Election", "Grant", "KeyObserver",
+           "Latch", "Lock", "Observer", "Party", "Queue", "Session", "Watch", "connect"]
 
 
 def connect(endpoints: str | Iterable[str] | None = None, *, timeout: Duration = 5.0,
@@ -100,7 +102,16 @@ class Cell(Facade[holdfast.Cell]):
         wait_for() counts as holdfast.Timeout if it interrupted a request, but not a wait for a
         lock.
         """
-        await lead(self._inner._candidate(name, value, ttl, stop), work, stop)
+        await lead(self._inner._candidate(Candidate, name, value, ttl, stop), work, stop)
+
+    async def register(self, key: str, value: Bytes, work: Callable[[Grant], Awaitable[object]], *,
+                       stop: asyncio.Event | None = None, ttl: Duration = 10.0) -> None:
+        """Like holdfast.Cell.register(), but runs and stops the work as lead() does here."""
+        await lead(self._inner._candidate(Registration, key, value, ttl, stop), work, stop)
+
+    def observe_keys(self, prefix: str) -> KeyObserver:
+        """Like holdfast.Cell.observe_keys(). Use it in `async with` and `async for`."""
+        return KeyObserver(self._inner.observe_keys(prefix))
 
     def watch(self, prefix: str = "", from_revision: int | None = None) -> Watch:
         """Watches the locks and keys whose names begin with `prefix`. Use it in `async for`."""

@@ -26,12 +26,21 @@ PendingPtr keys(Cell& cell, const Text& prefix, bool stale, bool anywhere) {
   return done.pending;
 }
 
+KeyObserver observe_keys(Cell& cell, const Text& prefix) {
+  return cell.observe_keys(prefix);
+}
+
 PendingPtr put(Cell& cell, const std::vector<Compare>& guards, TxnOp operation) {
   PutOptions options{operation.lease, operation.sequential, std::nullopt};
   if (!guards.empty()) options.guard = guards.front();
   const Finisher done;
   cell.put_async(operation.key, std::move(operation.value), std::move(options), done);
   return done.pending;
+}
+
+// Does nothing if `changes` has been passed before, so an interrupted caller can repeat the call.
+void read_changes(KeyObserver& observer, const PendingPtr& changes) {
+  if (changes->begin()) observer.next_async(Finisher{changes});
 }
 
 std::shared_ptr<Cleanup> new_cleanup(Cell& cell, Session& session, std::vector<Compare> compare,
@@ -59,10 +68,16 @@ void define_cleanup(py::module_& module) {
   add_functions(module, {{"new_cleanup", entry<new_cleanup>}});
 }
 
+void define_key_observer(py::module_& module) {
+  add_class<KeyObserver>(module, "KeyObserver",
+                         {{"read", entry<read_changes>}, {"close", entry<&KeyObserver::close>}});
+}
+
 void define_keys(py::handle cell) {
   const Methods methods{
       {"get", entry<get>},
       {"keys", entry<keys>},
+      {"observe_keys", entry<observe_keys>},
       {"put", entry<put>},
       {"txn", entry<started<&Cell::txn_async, Cell, std::vector<Compare>, std::vector<TxnOp>,
                             std::vector<TxnOp>>>},

@@ -6,6 +6,7 @@
 
 namespace holdfast::python {
 
+void define_key_observer(pybind11::module_& module);
 void define_keys(pybind11::handle cell);
 void define_cleanup(pybind11::module_& module);
 

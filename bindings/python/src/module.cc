@@ -23,6 +23,7 @@
 #include "bindings/python/src/pending.h"
 #include "bindings/python/src/request.h"
 #include "bindings/python/src/text.h"
+#include "lockcore/base/limits.h"
 
 namespace py = pybind11;
 
@@ -197,6 +198,9 @@ void define_session(py::module_& module) {
       {"renew", entry<started<&Session::renew_async, Session>>},
       {"set_ttl", entry<started<&Session::set_ttl_async, Session, milliseconds>>},
       {"close", entry<started<&Session::close_async, Session>>},
+      {"close_lease", entry<started<&Session::close_lease_async, Session>>},
+      {"txn", entry<started<&Session::txn_async, Session, std::vector<Compare>, std::vector<TxnOp>,
+                            std::vector<TxnOp>>>},
       {"detach", entry<detach_session>},
       {"loss_cause", entry<&Session::loss_cause>},
   };
@@ -296,12 +300,14 @@ PYBIND11_MODULE(_holdfast, module) {
   define_events(module);
   define_log(module);
   define_watches(module);
+  define_key_observer(module);
   define_cell(module);
   define_session(module);
   define_grant(module);
   define_cleanup(module);
   define_file_fence(module);
   define_functions(module);
+  module.attr("max_value_bytes") = holdfast::base::kMaxValueBytes;
   module.attr("version") = std::string(holdfast::version());
 }
 #undef PyInit__holdfast

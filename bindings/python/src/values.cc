@@ -182,6 +182,10 @@ py::object to_python(const KeyValue& pair) {
       .dict();
 }
 
+py::object to_python(const KeyChange& change) {
+  return py::make_tuple(change.key, to_python(change.pair));
+}
+
 py::object to_python(const Cell::Dated<std::optional<KeyValue>>& found) {
   return py::make_tuple(to_python(found.value), found.as_of.revision);
 }

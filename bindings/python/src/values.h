@@ -19,6 +19,7 @@ pybind11::object to_python(const ::holdfast::Event& event);
 pybind11::object to_python(const Finding& finding);
 pybind11::object to_python(const Holder& holder);
 pybind11::object to_python(const Identity& identity);
+pybind11::object to_python(const KeyChange& change);  // a tuple
 pybind11::object to_python(const KeyValue& pair);
 pybind11::object to_python(const Leader& leader);
 pybind11::object to_python(const LeaseInfo& lease);

@@ -54,11 +54,12 @@ def test_a_key_goes_with_its_session(cell, name):
     assert cell.get(name) is None
 
 
-def test_a_put_without_a_session_outlives_it(cell, name):
+def test_a_put_without_a_session_does_not_make_its_key_permanent(cell, name):
     with cell.session() as session:
         cell.put(name, b"1", lease=session)
-        cell.put(name, b"2")
-    assert cell.get(name).value == b"2"
+        with pytest.raises(holdfast.InvalidArgument, match="lease"):
+            cell.put(name, b"2")
+    assert cell.get(name) is None
 
 
 def test_a_key_of_a_lease_that_is_gone_is_refused(cell, name):

@@ -49,32 +49,69 @@ def fixture_writer(daemons, threads, names):
     writer.stop()
 
 
-def test_a_list_contains_every_change_up_to_its_revision(daemons, name, writer):
-    def read_torn_list():
+def expect_one_moment(keys):
+    """`keys` are the first and the last one, as (value, revision, version, create_revision)."""
+    (value, revision, version, _), (last_value, last_revision, last_version, created) = keys
+    assert (last_value, last_revision, last_version) == (value, revision + 1, version)
+    assert version == int(value) + 2 and created < revision
+
+
+@pytest.mark.parametrize("how", [{}, {"stale": True}, {"anywhere": True}], ids=str)
+def test_a_list_shows_one_moment(cell, name, names, writer, how):
+    wait_for(lambda: cell.get(names[0], **how).version > 1, "the writer has begun", 60)
+    for _ in range(20):
+        keys = cell.keys(name + "/", **how)
+        assert [each.key for each in keys] == names
+        expect_one_moment([(each.value, each.revision, each.version, each.create_revision)
+                           for each in (keys[0], keys[-1])])
+
+
+def test_lockctl_lists_the_moment_that_it_reports(daemons, cell, name, names, writer):
+    wait_for(lambda: cell.get(names[0]).version > 1, "the writer has begun", 60)
+    listed = []
+    for _ in range(10):
         done = daemons.lockctl("-v", "-o", "json", "key", "ls", "--anywhere", name + "/")
         first, *_, last = map(json.loads, done.stdout.splitlines())
-        reported = int(re.search(r"as of revision (\d+)", done.stderr)[1])
-        return int(last["revision"]) > int(first["revision"]) + 1 and (first, reported)
+        assert first["value"] == last["value"]
+        listed.append((int(first["revision"]),
+                       int(re.search(r"as of revision (\d+)", done.stderr)[1])))
+    written = writer.stop()
+    for revision, reported in listed:
+        assert max(each for each in written if each <= reported) == revision
 
-    first, reported = wait_for(read_torn_list, "a transaction falls between two pages", 120)
-    assert [each for each in writer.stop() if int(first["revision"]) < each <= reported] == []
+
+def test_a_list_follows_keys_that_move_between_its_pages(daemons, cell, name, names, threads):
+    """Each transaction deletes a key at one end of the list, and creates one at the other."""
+    ends, stopped = [name + "/!", name + "/~"], threading.Event()
+    cell.put(ends[0], "")
+
+    def move():
+        with holdfast.connect(daemons.endpoints, timeout=60) as mover:
+            while not stopped.is_set():
+                mover.txn(then=[("delete", ends[0]), ("put", ends[1], "")])
+                ends.reverse()
+
+    moving = threads(move)
+    try:
+        for _ in range(20):
+            (moved,) = [each for each in cell.keys(name + "/") if each.key[-1] in "!~"]
+            assert (moved.version, moved.create_revision) == (1, moved.revision)
+    finally:
+        stopped.set()
+        moving.result(60)
 
 
-def test_the_events_of_an_earlier_watch_repair_a_torn_list(cell, name, writer):
-    def read_torn_list():
-        keys = cell.keys(name + "/")
-        return keys[-1].revision > keys[0].revision + 1 and keys
-
-    with cell.watch(name + "/") as watch:
-        torn = wait_for(read_torn_list, "a transaction falls between two pages", 120)
+def test_an_observer_shows_no_part_of_a_transaction(cell, name, names, writer):
+    wait_for(lambda: cell.get(names[0]).version > 1, "the writer has begun", 60)
+    with cell.observe_keys(name + "/") as observer:
+        revisions = []
+        for _ in range(30):
+            keys = observer.next(60)
+            expect_one_moment([(each.value, each.revision, each.version, each.create_revision)
+                               for each in (keys[0], keys[-1])])
+            revisions.append(keys[0].revision)
+        assert revisions == sorted(set(revisions))
         writer.stop()
-        cell.delete(torn[1].key)
-        end = cell.put(name + "/end", "").revision
-        copy = {key.key: key.value for key in torn}
-        while watch.revision < end:
-            event = watch.next(60)
-            if event.type == "put":
-                copy[event.name] = event.value
-            else:
-                del copy[event.name]
-    assert copy == {key.key: key.value for key in cell.keys(name + "/")}
+        cell.put(name + "/end", "")
+        latest = cell.keys(name + "/")
+        wait_for(lambda: observer.next(60) == latest, "it reports the last state", 60)

@@ -90,6 +90,7 @@ class Grant(Facade[holdfast.Grant]):
         return self._known().guard()
 
     wait_held = awaited(holdfast.Grant.wait_held)
+    publish = awaited(holdfast.Grant.publish)
     release = awaited(holdfast.Grant.release)
 
     def hand_over(self) -> Grant:

@@ -19,6 +19,7 @@ from holdfast._locks.holdings import CellHoldings, Holdings
 from holdfast._locks.lead import Candidate, Ending, StopEvent, lead
 from holdfast._locks.lock import Lock
 from holdfast._locks.modes import Mode, check_count, lock_wish, semaphore_wish
+from holdfast._locks.register import Registration
 from holdfast._locks.session import Session
 from holdfast._locks.terms import Terms
 from holdfast._locks.whose import programs_line
@@ -29,7 +30,7 @@ from holdfast._runtime.durations import Deadline, Duration, milliseconds
 from holdfast._runtime.errors import Error, InvalidArgument, failures_about
 from holdfast._runtime.events import Events
 from holdfast._runtime.exit import close_at_exit
-from holdfast._runtime.keys import as_text
+from holdfast._runtime.keys import Bytes, as_text
 from holdfast._runtime.log import Log
 from holdfast._runtime.process import host_allows_threads, is_fork_server
 from holdfast._runtime.steps import (
@@ -238,12 +239,25 @@ class Cell(Connection):
         It logs a warning if it ends for any reason other than a shutdown or a closed Cell, and if
         the work hasn't returned `ttl` after a loss.
         """
-        lead(self._candidate(name, value, ttl, stop), work)
+        lead(self._candidate(Candidate, name, value, ttl, stop), work)
 
-    def _candidate(self, name: str, value: bytes, ttl: Duration,
+    def register(self, key: str, value: Bytes, work: Callable[[Grant, Ending], object], *,
+                 stop: threading.Event | None = None, ttl: Duration = 10.0) -> None:
+        """Announces this process under `key` while the work runs, and again after any outage.
+
+        It is lead() for the election named `key`, and publishes the key before each call of the
+        work. It stops, logs and fails as lead() does, but also retries a campaign that exceeds a
+        quota. A second process with the same key waits for the first.
+
+        To change the value, call grant.publish(key, value). The registration returns with the last
+        such value that the cell hasn't rejected.
+        """
+        lead(self._candidate(Registration, key, value, ttl, stop), work)
+
+    def _candidate(self, kind: type[Candidate], name: str, value: Bytes, ttl: Duration,
                    stop: StopEvent | None) -> Candidate:
         open_session = functools.partial(steps_of(Cell.session), self)
-        return Candidate(self, self._terms, open_session, name, value, ttl, stop)
+        return kind(self, self._terms, open_session, name, value, ttl, stop)
 
     @blocking
     def whoami(self) -> Steps[Identity]:
@@ -328,11 +342,12 @@ class Cell(Connection):
             return cell_status((yield from answer(self._native.status())))
 
     def close(self) -> None:
-        """Shuts lead() down, and then closes all sessions and the connection. Twice is fine.
+        """Shuts lead() and register() down, and closes all sessions and the connection.
 
         The Cell keeps working for up to 10 s, until the work of each lead() has returned. If some
         work is still running then, its lease is left to expire. Inside the work, or in a signal
-        handler on its thread, close() returns immediately and continues in the background.
+        handler on its thread, close() returns immediately and continues in the background. It is
+        idempotent.
         """
         if green.has_hub():
             run(self._close_aside())

@@ -17,8 +17,16 @@ from holdfast._locks.whose import Claim, Claims
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import Duration, wait_ns
 from holdfast._runtime.entering import entering
-from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about, with_cause
+from holdfast._runtime.errors import (
+    Error,
+    InvalidArgument,
+    LockLost,
+    NotHeld,
+    failures_about,
+    with_cause,
+)
 from holdfast._runtime.events import Loss
+from holdfast._runtime.keys import Bytes
 from holdfast._runtime.steps import (
     Steps,
     Wait,
@@ -41,6 +49,7 @@ class Grant(Claim):
     """One hold of a lock, until it is released or lost, or its session ends. Always truthy."""
 
     _is_shutting_down: Callable[[], bool] | None = None  # set by lead()
+    _publish: Callable[[Grant, str, Bytes], Steps[None]] | None = None  # set by register()
     _was_told_to_stop = False
 
     def __init__(self, attempt: Attempt[Grant], native: _holdfast.Grant, lock: str,
@@ -137,6 +146,21 @@ class Grant(Claim):
     def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
         """A condition for Cell.txn() and Cell.put(): the cell still considers this grant held."""
         return "holds", self._lock, "==", self.token
+
+    @blocking
+    def publish(self, key: str, value: Bytes) -> Steps[None]:
+        """Sets a key that the cell deletes when this term of Cell.register() is over.
+
+        Publishes take effect in order, at most once, and only while the lock is held. Each is
+        retried until then, even if its caller is interrupted. After LockLost or NotHeld, it may
+        have been applied.
+        """
+        self._check_process()
+        if self._publish is None:
+            raise InvalidArgument("only the grant of Cell.register() can publish: use that, or "
+                                  "cell.put(key, value, lease=session, guard=grant)",
+                                  lock=self._lock)
+        yield from self._publish(self, key, value)
 
     @blocking
     def release(self) -> Steps[None]:

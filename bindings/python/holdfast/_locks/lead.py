@@ -26,14 +26,14 @@ from holdfast._runtime.errors import (
     closure,
     failures_about,
 )
-from holdfast._runtime.keys import as_bytes, as_text
+from holdfast._runtime.keys import Bytes, as_bytes, as_text
 from holdfast._runtime.steps import Steps, T, Wait, has_interrupted_request, run, sleep
 
 # The stop event is polled, because a signal handler's set() can deadlock with wait(). The grant is
 # polled, because Grant.lost needs a thread.
 _POLL_S = 0.05
 _PAUSE_S = 1.0
-_MUST_BLOCK = "holdfast.Cell.lead() can't run an async def: use holdfast.aio.Cell.lead()"
+_MUST_BLOCK = "holdfast.Cell.{0}() can't run an async def: use holdfast.aio.Cell.{0}()"
 
 
 class StopEvent(Protocol):
@@ -43,7 +43,7 @@ class StopEvent(Protocol):
 
 
 class Ending:
-    """Tells the work of Cell.lead() when to return. Any thread may use it."""
+    """Tells the work of Cell.lead() or register() when to return. Any thread may use it."""
 
     _grant: Grant
 
@@ -79,14 +79,17 @@ def poll_interval(grant: Grant) -> float:
 class Candidate:
     """The state of one call of lead(). Each campaign has a new session."""
 
+    function = "lead"  # for messages
+
     def __init__(self, cell: Connection, terms: Terms,
-                 open_session: Callable[[Duration], Steps[Session]], name: str, value: bytes,
+                 open_session: Callable[[Duration], Steps[Session]], name: str, value: Bytes,
                  ttl: Duration, stop: StopEvent | None) -> None:
         self._cell = cell
         self._terms = terms
         self._open_session = open_session
         self._name = name
-        self._value = value
+        self._given_value = value
+        self._value = b""  # set by check()
         self._ttl = ttl
         self._stop = stop
         self._was_stopped = False
@@ -96,10 +99,10 @@ class Candidate:
 
     def check(self, work: object) -> None:
         """Validates the arguments now, so that neither an outage nor a wait hides a mistake."""
-        self._name, self._value = as_text("name", self._name), as_bytes(self._value)
+        self._name, self._value = as_text("name", self._name), as_bytes(self._given_value)
         self._cell._check_process()
         with failures_about(self._name):
-            self._cell._native.check((self._name, "exclusive", "", 0, 1, self._value, 0),
+            self._cell._native.check((self._name, "exclusive", "", 0, 1, self._election_value(), 0),
                                      milliseconds("a ttl", self._ttl, "ttl"))
         if not callable(work):
             raise TypeError(f"argument 'work' must be a function, not {type(work).__name__}")
@@ -128,7 +131,7 @@ class Candidate:
         except Error as error:
             if self.is_shutting_down():
                 return None  # pause() reports a closure
-            if not isinstance(error, Unavailable | Timeout | LeaseLost):
+            if not self._is_temporary(error):
                 raise
             self.warn(f"the campaign failed, and will be retried: {error}")
             return None
@@ -176,7 +179,7 @@ class Candidate:
         try:
             if session is not None:
                 with contextlib.suppress(Error):  # the lease then expires
-                    yield from session._close(stops=True)
+                    yield from self._close(session)
         finally:
             if term is not None:
                 self._terms.discard(term)
@@ -197,7 +200,7 @@ class Candidate:
 
     def report_end(self, error: BaseException | None) -> None:
         """Warns unless a shutdown or a closed Cell has ended lead(). `error` is what it raises."""
-        ended = "lead() has ended, and won't campaign again"
+        ended = f"{self.function}() has ended, and won't campaign again"
         if error is None:
             if not self.is_stopped():
                 self.warn(f"{ended}: the work returned")
@@ -211,7 +214,18 @@ class Candidate:
 
     def _campaign(self, agent: Agent) -> Steps[Grant | None]:
         self._session = session = yield from self._open_session(self._ttl)
-        return (yield from session.election(self._name)._campaign(self._value, None, agent))
+        election = session.election(self._name)
+        return (yield from election._campaign(self._election_value(), None, agent))
+
+    def _election_value(self) -> bytes:
+        return self._value
+
+    def _is_temporary(self, error: Error) -> bool:
+        """Whether a campaign that has failed with this error is retried."""
+        return isinstance(error, Unavailable | Timeout | LeaseLost)
+
+    def _close(self, session: Session) -> Steps[None]:
+        return session._close(stops=True)
 
     def _unless_stopped(self, steps: Steps[T]) -> Steps[T | None]:
         """Slices the waits of one request, because a new one would lose its place in the queue."""
@@ -264,7 +278,7 @@ def lead(candidate: Candidate, work: Callable[[Grant, Ending], object]) -> None:
     try:
         candidate.check(work)
         if any(map(inspect.iscoroutinefunction, (work, type(work).__call__))):
-            raise TypeError(_MUST_BLOCK)
+            raise TypeError(_MUST_BLOCK.format(candidate.function))
         _serve_terms(candidate, work)
     except BaseException as error:
         candidate.report_end(error)
@@ -280,7 +294,7 @@ def _serve_terms(candidate: Candidate, work: Callable[[Grant, Ending], object]) 
                 candidate.begin_term()
                 grant._is_shutting_down = candidate.is_shutting_down
                 with candidate.warning_if_overdue(grant):
-                    failure = _call(work, grant, Ending._of(grant))
+                    failure = _call(work, grant, candidate.function)
                 if run(candidate.resign(grant, failure)):
                     return
         finally:
@@ -288,14 +302,14 @@ def _serve_terms(candidate: Candidate, work: Callable[[Grant, Ending], object]) 
         run(candidate.pause())
 
 
-def _call(work: Callable[[Grant, Ending], object], grant: Grant,
-          ending: Ending) -> Exception | None:
+def _call(work: Callable[[Grant, Ending], object], grant: Grant, function: str) -> Exception | None:
     """Returns the work's failure."""
+    ending = Ending._of(grant)
     try:
         result = None if ending.is_set() else work(grant, ending)
     except Exception as failure:
         return failure
     if inspect.iscoroutine(result):  # a lambda or a decorator has hidden an async def
         result.close()
-        return TypeError(_MUST_BLOCK)
+        return TypeError(_MUST_BLOCK.format(function))
     return None

@@ -14,6 +14,7 @@ folder_files = files(
   'modes.py',
   'only_one.py',
   'origin.py',
+  'register.py',
   'session.py',
   'sites.py',
   'terms.py',

@@ -8,6 +8,7 @@ from holdfast import _holdfast
 from holdfast._runtime.durations import milliseconds
 from holdfast._runtime.errors import InvalidArgument, failures_about
 from holdfast._runtime.events import Events
+from holdfast._runtime.key_observer import KeyObserver
 from holdfast._runtime.keys import KeyCalls, as_text
 from holdfast._runtime.steps import Steps, answer, blocking
 from holdfast._runtime.values import Event, event
@@ -36,6 +37,17 @@ class Connection(KeyCalls):
             check_revision(from_revision)
         with failures_about():
             return self._native.watch(as_text("prefix", prefix), from_revision)
+
+    def observe_keys(self, prefix: str) -> KeyObserver:
+        """Yields what keys(prefix) returns, even if that is empty, and again after changes.
+
+        It may skip a state, but never the last one, and never shows part of a transaction. It waits
+        through outages, and continues in a restored cell. The iteration raises PermissionDenied if
+        the caller may read nothing under the prefix, and InvalidArgument if no name can have it.
+        """
+        self._check_process()
+        with failures_about():
+            return KeyObserver(self, self._native.observe_keys(as_text("prefix", prefix)))
 
     @blocking
     def history(self, name: str | None = None,

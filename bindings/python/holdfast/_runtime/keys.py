@@ -118,32 +118,32 @@ class KeyCalls(ProcessBound):
         with failures_about():
             row, revision = yield from answer(self._native.get(as_text("key", key), stale,
                                                                anywhere))
-        return None if row is None else _pair(row), revision
+        return None if row is None else key_value(row), revision
 
     @blocking
     def keys(self, prefix: str = "", *, stale: bool = False,
              anywhere: bool = False) -> Steps[list[KeyValue]]:
-        """The keys whose names begin with `prefix`, ascending."""
+        """The keys whose names begin with `prefix`, ascending, as they were at one moment."""
         self._check_process()
         with failures_about():
             rows = yield from answer(self._native.keys(as_text("prefix", prefix), stale, anywhere))
-        return [_pair(row) for row in rows]
+        return [key_value(row) for row in rows]
 
     @blocking
     def put(self, key: str, value: Bytes, *, lease: Leased | str | None = None,
             guard: Compare | Guarding | None = None, sequential: bool = False) -> Steps[KeyValue]:
         """Sets the key, and returns it as it is now.
 
-        `lease`: a session, or a lease's id; the key is deleted when it ends. `guard`: it is put
-        only if this compare holds, else Conflict; a grant, or its guard(), means "as long as I hold
-        that lock". `sequential`: a ten-digit number is appended to the key, unique and growing
-        under it.
+        `lease`: a session, or a lease's id; the key is deleted when it ends. Every later put of
+        that key needs a lease too. `guard`: it is put only if this compare holds, else Conflict; a
+        grant, or its guard(), means "as long as I hold that lock". `sequential`: a ten-digit number
+        is appended to the key, unique and growing under it.
         """
         self._check_process()
         guards = [] if guard is None else [_compare(guard)]
         operation = ("put", as_text("key", key), as_bytes(value), _lease(lease), sequential)
         with failures_about():
-            return _pair((yield from answer(self._native.put(guards, operation))))
+            return key_value((yield from answer(self._native.put(guards, operation))))
 
     @blocking
     def delete(self, key: str) -> Steps[bool]:
@@ -170,7 +170,7 @@ class KeyCalls(ProcessBound):
         with failures_about():
             row = yield from answer(self._native.txn(*rows))
         return make(TxnResult, row, results=tuple(
-            _pair(each) if isinstance(each, dict) else each for each in row["results"]))
+            key_value(each) if isinstance(each, dict) else each for each in row["results"]))
 
     @blocking
     def drain(self, prefix: str, reason: str) -> Steps[None]:
@@ -232,7 +232,7 @@ class KeyCalls(ProcessBound):
         return [_quota(**row) for row in rows]
 
 
-def _pair(row: _holdfast.ResultRow) -> KeyValue:
+def key_value(row: _holdfast.ResultRow) -> KeyValue:
     return make(KeyValue, row, lease=row["lease"] or None)
 
 

@@ -10,6 +10,7 @@ folder_files = files(
   'exit.py',
   'fork_gate.py',
   'green.py',
+  'key_observer.py',
   'keys.py',
   'log.py',
   'process.py',

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from holdfast import _holdfast
 from holdfast._runtime.durations import Duration, wait_ns
@@ -16,16 +16,39 @@ from holdfast._runtime.values import Event, Leader, event, leader
 if TYPE_CHECKING:
     from types import TracebackType
 
+Native = TypeVar("Native", _holdfast.Watch, _holdfast.Observer, _holdfast.KeyObserver)
+Self = TypeVar("Self", bound="Stream[Any]")
 
-class Watch(ProcessBound):
+
+class Stream(ProcessBound, Generic[Native]):
+    """The base of the iterators that follow a cell until they are closed."""
+
+    def __init__(self, cell: object, native: Native) -> None:
+        super().__init__()
+        self._cell = cell  # kept open as long as somebody watches
+        self._native: Native = native
+
+    def close(self) -> None:
+        """Ends the iteration, also of another thread. It is idempotent."""
+        self._check_process()
+        self._native.close()
+
+    def __iter__(self: Self) -> Self:
+        return self
+
+    def __enter__(self: Self) -> Self:
+        return self
+
+    def __exit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
+                 traceback: TracebackType | None) -> None:
+        if not self._foreign:
+            self.close()
+
+
+class Watch(Stream[_holdfast.Watch]):
     """Made by Cell.watch(). An iterator over events: each once and in order, over reconnections and
     changes of leaders, until it is closed, which another thread may do.
     """
-
-    def __init__(self, cell: object, native: _holdfast.Watch) -> None:
-        super().__init__()
-        self._cell = cell  # kept open as long as somebody watches
-        self._native = native
 
     @property
     def revision(self) -> int:
@@ -44,46 +67,17 @@ class Watch(ProcessBound):
         row = yield from _take(self._native, self._native.take, wait_ns(timeout))
         return None if row is None else event(row)
 
-    def close(self) -> None:
-        """Ends it; who waits for the next event gets none. Twice is fine."""
-        self._check_process()
-        self._native.close()
-
-    def __iter__(self) -> Watch:
-        return self
-
     def __next__(self) -> Event:
         found = self.next()
         if found is None:
             raise StopIteration
         return found
 
-    def __enter__(self) -> Watch:
-        return self
 
-    def __exit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
-                 traceback: TracebackType | None) -> None:
-        if not self._foreign:
-            self.close()
-
-
-class Observer(ProcessBound):
+class Observer(Stream[_holdfast.Observer]):
     """Made by Election.observe(). An iterator over leaders, the present one first; None is a
     vacancy. The same leader comes again when it proclaims another value.
     """
-
-    def __init__(self, cell: object, native: _holdfast.Observer) -> None:
-        super().__init__()
-        self._cell = cell
-        self._native = native
-
-    def close(self) -> None:
-        """Ends it, also from another thread. Twice is fine."""
-        self._check_process()
-        self._native.close()
-
-    def __iter__(self) -> Observer:
-        return self
 
     def __next__(self) -> Leader | None:
         term = run(self._next_term())
@@ -94,14 +88,6 @@ class Observer(ProcessBound):
     def _next_term(self) -> Steps[tuple[_holdfast.ResultRow | None] | None]:
         self._check_process()
         return _take(self._native, self._native.take, None)
-
-    def __enter__(self) -> Observer:
-        return self
-
-    def __exit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
-                 traceback: TracebackType | None) -> None:
-        if not self._foreign:
-            self.close()
 
 
 def _take(source: _holdfast.Watch | _holdfast.Observer, take: Callable[[], T | None],
