@@ -36,6 +36,7 @@ IN_JSON = {"Blocker": ("write_blockers", "Blocker"), "CellStatus": ("", "Status"
 JSON_DIFFERENCES = {
     "CellStatus": ({"config_version", "others"}, {"leader", "other_cells"}),
     "Event": (set(), {"value_base64"}),
+    "LeaseInfo": (set(), {"keys", "key_count"}),  # for `lockctl lease show`
     "LockInfo": ({"as_of"}, {"value_base64"}),
     "NodeStatus": (  # `members` and `check` show the first line; the others are nested
         {"voter", "damage", "digest", "digest_slot", "verifications",
@@ -109,7 +110,7 @@ def test_json_has_the_fields_of_the_struct_and_openapi_describes_them(struct):
     assert (cpp - names, names - cpp) == JSON_DIFFERENCES.get(struct, (set(), set()))
     schemas = json.loads((ROOT / "daemon/http/openapi.json").read_text())["components"]["schemas"]
     described = set(schemas[schema]["properties"])
-    assert written - {"otherCells"} <= described
+    assert written - {"otherCells", "keys", "keyCount"} <= described  # only lockctl has these
     if schema == "Policy":  # one schema for the three
         policies = "Drain", "Quota", "Capacity"
         written = {"kind"}.union(*(json_fields("", each) for each in policies))
