@@ -175,7 +175,7 @@ TEST_CASE("library: held() doesn't take a successor's grant for the caller's los
   // Why: both threads would believe that they may write.
   TestNode node;
   Cell cell = connect(node);
-  Session session = cell.open_session();
+  Session session = cell.open_session({.ttl = 5s});  // the successor waits this long
   Lock lock = session.lock("a");
   auto mine = lock.acquire_async().get();
   CHECK(lock.held());
