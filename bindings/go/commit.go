@@ -28,7 +28,7 @@ func (c *Client) commit(ctx context.Context, t Txn) (map[string]uint64, error) {
 		return nil, ErrClosed
 	}
 	defer c.pending.Done()
-	body := t.body(nil, nil)
+	body := t.body(nil, &ephemeralKeys{}, "")
 	if len(body.Compare)+len(body.Then) == 0 { // the cell would reject it
 		return map[string]uint64{}, nil
 	}
@@ -43,7 +43,7 @@ func (c *Client) commit(ctx context.Context, t Txn) (map[string]uint64, error) {
 		return nil, ErrClosed
 	case err != nil:
 		return nil, err
-	case got.Error != nil && got.Error.Code == "leaseNotFound":
+	case got.isSessionGone():
 		// An earlier attempt may have succeeded, so a retry in another session could repeat the write.
 		return nil, because(ErrUnavailable, errOutcomeUnknown)
 	}
@@ -167,11 +167,17 @@ func (g *Grant) sendGuarded(ctx context.Context, t Txn) (map[string]uint64, erro
 	}
 	l := g.session.lease
 	known := l.knownTokens()
-	r := g.session.txnRequest(t.body(g.holds, g.published))
+	undo := g.ephemeral.noteSending(t)
+	r := g.session.txnRequest(t.body(g.holds, &g.ephemeral, l.number))
 	r.onFailure = g.newStallWarning()
 	got, err := l.cell.ask(ctx, g.ctx, r)
 	if err == nil {
 		_ = l.apply(known, got) // if a guard was false, this ends the lease
+		if got.keys.Succeeded {
+			g.ephemeral.forget(t.Delete)
+		} else if !got.isSessionGone() {
+			undo()
+		}
 	}
 	if hasSucceeded := err == nil && got.keys.Succeeded; !hasSucceeded && !g.Held() {
 		return nil, g.whyNotHeld()
@@ -210,6 +216,9 @@ func (s *Session) txnRequest(body *change) request {
 	r.isAboutKeys, r.upload = true, uploadTime(text)
 	return r
 }
+
+// isSessionGone reports a rejection that doesn't show whether an earlier attempt has taken effect.
+func (a *answer) isSessionGone() bool { return a.Error != nil && a.Error.Code == "leaseNotFound" }
 
 func revisionsIn(got *answer) (map[string]uint64, error) {
 	if got.Error != nil {

@@ -20,9 +20,7 @@ type Grant struct {
 	cancel  context.CancelFunc
 	caller  context.Context // the context passed to Lock, used only for its values
 
-	// published has the lease's number for each key of Publish. It is nil before the first call.
-	// Writes use it during their turn in the session.
-	published map[string]string
+	ephemeral ephemeralKeys // writes use it during their turn in the session
 
 	release    sync.Once
 	released   error
@@ -126,7 +124,7 @@ func (g *Grant) sendRelease() error {
 	ctx, cancel := withTimeout(c.cell.ctx, closeWithin)
 	defer cancel()
 	var err error
-	if s.lease.minHold > 0 || g.published != nil {
+	if s.lease.minHold > 0 || g.ephemeral.hasPublished() {
 		// A release request would free the lock before its minimum hold time, and leave published
 		// keys behind, so close the lease instead. Closing doesn't report a lost lock, so renew
 		// first to detect that.

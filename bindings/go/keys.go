@@ -63,7 +63,7 @@ func (k *Keys) Delete(ctx context.Context, key string) error {
 	return err
 }
 
-// Commit applies the transaction at most once, and returns the new revision of each key in t.Put.
+// Commit applies the transaction at most once, and returns the new revision of each written key.
 // It changes nothing if a condition is false, and returns [ErrConflict], or if the transaction
 // exceeds a limit, and returns an [Error] that states the limit.
 //

@@ -6,21 +6,7 @@ import "context"
 // write is guarded like those of [Grant.Keys], whose later puts keep the key ephemeral. A put by
 // anybody else makes it permanent. With [WithMinHold], the key stays for as long as the lock does.
 func (g *Grant) Publish(ctx context.Context, key, value string) error {
-	t := putOf(key, value)
-	if err := g.beginWrite(ctx, t); err != nil {
-		return err
-	}
-	defer g.endWrite()
-	if g.published == nil {
-		g.published = map[string]string{}
-	}
-	_, wasPublished := g.published[key]
-	g.published[key] = g.session.lease.number
-	_, err := g.sendGuarded(ctx, t)
-	// After any failure but a rejection, the key may exist, and so it counts as published.
-	if _, isRejected := err.(*Error); isRejected && !wasPublished {
-		delete(g.published, key)
-	}
+	_, err := g.commit(ctx, Txn{Publish: map[string]string{key: value}})
 	return err
 }
 

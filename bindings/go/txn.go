@@ -22,6 +22,9 @@ type Txn struct {
 	If map[string]uint64
 	// Put has the new value of each of these keys.
 	Put map[string]string
+	// Publish is like Put, for keys that end with the grant, as those of [Grant.Publish] do. Only a
+	// grant's transaction may have any.
+	Publish map[string]string
 	// Delete lists the keys to delete. They need not exist.
 	Delete []string
 }
@@ -30,7 +33,11 @@ func putOf(key, value string) Txn { return Txn{Put: map[string]string{key: value
 
 // check validates the transaction, together with the locks that guard it.
 func (t Txn) check(guards []hold) error {
-	names := append(append(sortedKeys(t.If), sortedKeys(t.Put)...), t.Delete...)
+	if len(t.Publish) > 0 && len(guards) == 0 {
+		return &Error{"invalidArgument", "only a grant's transaction can publish: use Grant.Keys"}
+	}
+	names := append(sortedKeys(t.If), t.Delete...)
+	t.eachWrite(func(key, _ string) { names = append(names, key) })
 	for _, h := range guards {
 		names = append(names, h.Lock)
 	}
@@ -45,12 +52,15 @@ func (t Txn) check(guards []hold) error {
 		}
 		size += len(name)
 	}
-	for _, value := range t.Put {
-		if len(value) > maxValueBytes {
-			return overLimit("a value of %d bytes is too long; at most %d bytes (%d KiB) are allowed",
-				len(value), maxValueBytes, maxValueBytes>>10)
+	longest := 0
+	t.eachWrite(func(_, value string) {
+		if size += len(value); len(value) > longest {
+			longest = len(value)
 		}
-		size += len(value)
+	})
+	if longest > maxValueBytes {
+		return overLimit("a value of %d bytes is too long; at most %d bytes (%d KiB) are allowed",
+			longest, maxValueBytes, maxValueBytes>>10)
 	}
 	if size > maxTxnBytes {
 		return overLimit("a transaction's keys and values have %d bytes (the limit txnBytes is %d)",
@@ -59,10 +69,17 @@ func (t Txn) check(guards []hold) error {
 	return nil
 }
 
-func (t Txn) valueBytes() (size int) {
-	for _, value := range t.Put {
-		size += len(value)
+// eachWrite visits the keys of Put, and then those of Publish.
+func (t Txn) eachWrite(visit func(key, value string)) {
+	for _, values := range []map[string]string{t.Put, t.Publish} {
+		for _, key := range sortedKeys(values) {
+			visit(key, values[key])
+		}
 	}
+}
+
+func (t Txn) valueBytes() (size int) {
+	t.eachWrite(func(_, value string) { size += len(value) })
 	return size
 }
 
@@ -78,8 +95,8 @@ func checkKeyName(name string) error {
 	return checkName(name)
 }
 
-// body returns the request for the transaction. leases has the lease of each ephemeral key.
-func (t Txn) body(guards []hold, leases map[string]string) *change {
+// body returns the request for the transaction. It attaches the ephemeral keys to the lease.
+func (t Txn) body(guards []hold, ephemeral *ephemeralKeys, lease string) *change {
 	body := &change{}
 	for _, h := range guards {
 		body.Compare = append(body.Compare, []any{"holds", h.Lock, "==", decimal(h.Token)})
@@ -87,14 +104,14 @@ func (t Txn) body(guards []hold, leases map[string]string) *change {
 	for _, key := range sortedKeys(t.If) {
 		body.Compare = append(body.Compare, []any{"revision", key, "==", decimal(t.If[key])})
 	}
-	for _, key := range sortedKeys(t.Put) {
+	t.eachWrite(func(key, value string) {
 		// Even text is sent as base64, because JSON's escapes could exceed the limit on a request.
-		put := []any{"put", key, fields{"base64": []byte(t.Put[key])}}
-		if lease, isEphemeral := leases[key]; isEphemeral {
+		put := []any{"put", key, fields{"base64": []byte(value)}}
+		if ephemeral.has(key) {
 			put = append(put, lease)
 		}
 		body.Then = append(body.Then, put)
-	}
+	})
 	for _, key := range t.Delete {
 		body.Then = append(body.Then, []any{"delete", key})
 	}

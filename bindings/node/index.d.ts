@@ -229,6 +229,8 @@ export interface Txn {
   /** The revision that each of these keys must have. 0n means that the key must not exist. */
   if?: Record<string, bigint>;
   put?: Record<string, string | Uint8Array>;
+  /** Keys that end with the grant, as those of `publish` do. Only `keys(grant)` accepts any. */
+  publish?: Record<string, string | Uint8Array>;
   delete?: readonly string[];
 }
 
@@ -267,7 +269,7 @@ export interface Keys {
   /** Deletes the key, if it exists. It fails as `commit` does. */
   delete(key: string, options?: ReadOptions): Promise<void>;
   /**
-   * Applies the transaction at most once, and resolves to the new revision of each key in `put`.
+   * Applies the transaction at most once, and resolves to the new revision of each written key.
    * Rejects with `conflict` if a condition is false, and with `resourceExhausted` beyond a limit.
    * After `unavailable`, `closed`, `leaseLost`, `released` or an abort, a transaction that was
    * already sent may have been applied.

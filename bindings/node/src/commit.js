@@ -4,6 +4,7 @@
 const { scoped } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
+const { EphemeralKeys } = require("./ephemeral.js");
 const { HoldfastError, hasCode, unavailable } = require("./errors.js");
 const { DEFAULT_TTL_MS } = require("./options.js");
 const { AsyncSemaphore } = require("./semaphore.js");
@@ -135,66 +136,38 @@ class GuardedWriter {
   constructor(grant) {
     this._grant = grant;
     this._turn = new AsyncSemaphore(1);
-    /** @type {Set<string>} the keys that end with the grant's lease */
-    this._published = new Set();
-    /** True once a published key may exist, so that a release must close the session. */
-    this.hasPublished = false;
+    this.ephemeral = new EphemeralKeys();
   }
 
   /**
+   * Waits for the grant's earlier writes.
    * @param {Operations} operations
    * @param {AbortSignal | undefined} signal
+   * @returns {Promise<Revisions>}
    */
   commit(operations, signal) {
     const txn = new Txn(operations, this._grant._holds);
-    return this._inTurn(txn, signal, (scope) => this._send(txn, scope));
-  }
-
-  /**
-   * @param {string} key
-   * @param {string | Uint8Array} value
-   * @param {AbortSignal | undefined} signal
-   */
-  publish(key, value, signal) {
-    const txn = new Txn({ puts: [[key, value]] }, this._grant._holds);
-    return this._inTurn(txn, signal, (scope) => {
-      const isNew = !this._published.has(key);
-      this._published.add(key);
-      this.hasPublished = true;
-      return this._send(txn, scope).catch((error) => {
-        // After any failure but a rejection, the key may exist, and so it counts as published.
-        if (isNew && !scope.aborted) this._published.delete(key);
-        throw error;
-      });
-    });
-  }
-
-  /**
-   * Waits for the grant's earlier writes. `write` must take its seq synchronously: after a release,
-   * the session may belong to another grant, whose request a higher seq would cancel.
-   * @param {Txn} txn
-   * @param {AbortSignal | undefined} signal
-   * @param {(scope: import("./abort.js").Scope) => Promise<Revisions>} write
-   * @returns {Promise<Revisions>}
-   */
-  _inTurn(txn, signal, write) {
     const shared = PooledWriter.of(this._grant._client);
     return scoped([this._grant.signal, signal], (scope) => this._turn.run(scope,
-      () => shared.limitIfLarge(txn, scope, () => {
-        this._throwUnlessHeld();
-        scope.throwIfAborted();
-        return write(scope);
-      })));
+      () => shared.limitIfLarge(txn, scope, () => this._send(txn, scope))));
   }
 
   /**
+   * Takes its seq synchronously after the check of the grant. After a release, the session may
+   * belong to another grant, whose request a higher seq would cancel.
    * @param {Txn} txn
    * @param {import("./abort.js").Scope} signal
    */
   async _send(txn, signal) {
+    this._throwUnlessHeld();
+    signal.throwIfAborted();
     const session = this._grant._session;
-    const body = txn.body((key) => (this._published.has(key) ? session.lease.number : undefined));
+    const undo = this.ephemeral.noteSending(txn);
+    const body = txn.body((key) => (this.ephemeral.has(key) ? session.lease.number : undefined));
     const answer = await session.commit(body, signal, this._newStallWarning());
+    // After leaseNotFound, an earlier attempt may have taken effect.
+    if (answer.succeeded) this.ephemeral.forget(txn.deletes);
+    else if (!hasCode(answer.error, "leaseNotFound")) undo();
     // The response lists the session's locks, so a false guard has ended the grant by now.
     if (!answer.succeeded) this._throwUnlessHeld();
     return revisionsIn(answer);

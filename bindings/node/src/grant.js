@@ -119,7 +119,7 @@ class Grant {
   /** @param {import("./abort.js").Scope} signal */
   async _send(signal) {
     const session = this._session;
-    if (session.lease.terms.minHoldMs === 0 && !this._writer?.hasPublished) {
+    if (session.lease.terms.minHoldMs === 0 && !this._writer?.ephemeral.hasPublished) {
       await session.release(this._holds, signal);
       this._pool.keepIdle(session);
       return;

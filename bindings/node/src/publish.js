@@ -16,7 +16,7 @@ const RETRIED_CODES = ["unavailable", "resourceExhausted"];
 /** @type {typeof import("../index").publish} */
 async function publish(grant, key, value, options = {}) {
   if (!(grant instanceof Grant)) throw invalid("publish() needs a grant from this package");
-  await GuardedWriter.of(grant).publish(key, value, signalIn(options));
+  await GuardedWriter.of(grant).commit({ publishes: [[key, value]] }, signalIn(options));
 }
 
 /**

@@ -13,7 +13,7 @@ const MAX_NAME_BYTES = 512;
 const MAX_VALUE_BYTES = 64 << 10;
 const MAX_TXN_OPERATIONS = 128;
 const MAX_TXN_BYTES = 512 << 10;
-const FIELDS = ["if", "put", "delete"];
+const FIELDS = ["if", "put", "publish", "delete"];
 
 /**
  * @typedef {import("./answer.js").Hold} Hold
@@ -22,6 +22,7 @@ const FIELDS = ["if", "put", "delete"];
  * @typedef {object} Operations A transaction's unchecked parts.
  * @property {[unknown, unknown][]} [conditions] keys with their required revisions
  * @property {[unknown, unknown][]} [puts]
+ * @property {[unknown, unknown][]} [publishes]
  * @property {unknown[]} [deletes]
  */
 
@@ -95,14 +96,15 @@ function entriesOf(what, record) {
 function operationsOf(txn) {
   for (const [field] of entriesOf("a transaction", txn)) {
     if (!FIELDS.includes(String(field))) {
-      throw invalid(`a transaction has no field ${quoted(field)}: use if, put and delete`);
+      throw invalid(`a transaction has no field ${quoted(field)}: use if, put, publish and delete`);
     }
   }
-  const { if: conditions = {}, put = {}, delete: deletes = [] } = txn;
+  const { if: conditions = {}, put = {}, publish = {}, delete: deletes = [] } = txn;
   if (!Array.isArray(deletes)) throw invalid('the field "delete" must be an array of keys');
   return {
     conditions: entriesOf('the field "if"', conditions),
     puts: entriesOf('the field "put"', put),
+    publishes: entriesOf('the field "publish"', publish),
     deletes: [...deletes],
   };
 }
@@ -113,8 +115,12 @@ class Txn {
    * @param {Operations} operations
    * @param {Hold[]} [guards] the locks that must be held
    */
-  constructor({ conditions = [], puts = [], deletes = [] }, guards = []) {
-    this.size = guards.length + conditions.length + puts.length + deletes.length;
+  constructor({ conditions = [], puts = [], publishes = [], deletes = [] }, guards = []) {
+    if (publishes.length > 0 && guards.length === 0) {
+      throw invalid("only a grant's transaction can publish: use keys(grant)");
+    }
+    const writes = [...puts, ...publishes];
+    this.size = guards.length + conditions.length + writes.length + deletes.length;
     if (this.size > MAX_TXN_OPERATIONS) {
       throw overLimit(`a transaction has ${this.size} compares and operations ` +
         `(the limit txnOperations is ${MAX_TXN_OPERATIONS})`);
@@ -124,9 +130,11 @@ class Txn {
       const key = readName(given);
       this._compare.push(["revision", key, "==", readRevision(key, revision)]);
     }
-    this.puts = puts.map(([key, value]) => readPut(key, value));
+    /** It includes the published keys. */
+    this.puts = writes.map(([key, value]) => readPut(key, value));
+    this.published = this.puts.slice(puts.length).map(({ key }) => key);
     this.valueBytes = this.puts.reduce((sum, put) => sum + put.bytes, 0);
-    this._deletes = deletes.map((key) => readName(key));
+    this.deletes = deletes.map((key) => readName(key));
     this._checkBytes();
   }
 
@@ -139,13 +147,13 @@ class Txn {
       const lease = leaseOf(key);
       return lease ? ["put", key, { base64 }, lease] : ["put", key, { base64 }];
     });
-    const deletes = this._deletes.map((key) => ["delete", key]);
+    const deletes = this.deletes.map((key) => ["delete", key]);
     return { compare: this._compare, then: [...puts, ...deletes] };
   }
 
   _checkBytes() {
     const compared = this._compare.map(([, name]) => name);
-    const names = [...compared, ...this.puts.map(({ key }) => key), ...this._deletes];
+    const names = [...compared, ...this.puts.map(({ key }) => key), ...this.deletes];
     const bytes = this.valueBytes + Buffer.byteLength(names.join(""));
     if (bytes > MAX_TXN_BYTES) {
       throw overLimit(`a transaction's keys and values have ${bytes} bytes ` +

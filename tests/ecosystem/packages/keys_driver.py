@@ -81,12 +81,14 @@ class KeyCommands:
     def delete(self, key):
         return self.on_key("delete", key)
 
-    def commit(self, put=None, delete=(), revisions=None):
-        put = put or {}
-        lists = {"if": [f"{encoded(key)}:{number}" for key, number in (revisions or {}).items()],
-                 "put": [f"{encoded(key)}:{encoded(value)}" for key, value in put.items()],
-                 "delete": [encoded(key) for key in delete],
-                 "text": ["1"] * all(isinstance(value, str) for value in put.values())}
+    def commit(self, put=None, delete=(), revisions=None, publish=None):
+        writes = {"put": put or {}, "publish": publish or {}}
+        lists = {part: [f"{encoded(key)}:{encoded(value)}" for key, value in values.items()]
+                 for part, values in writes.items()}
+        lists |= {"if": [f"{encoded(key)}:{number}" for key, number in (revisions or {}).items()],
+                  "delete": [encoded(key) for key in delete],
+                  "text": ["1"] * all(isinstance(value, str)
+                                      for values in writes.values() for value in values.values())}
         return self.call("commit", **{name: ",".join(items)
                                       for name, items in lists.items() if items})
 

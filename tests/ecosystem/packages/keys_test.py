@@ -176,7 +176,8 @@ WRITES = {"put": lambda grant, key: grant.put(key, b"deposed"),
           "delete": lambda grant, key: grant.delete(key),
           "commit": lambda grant, key: grant.commit({key: b"deposed"}),
           "false condition": lambda grant, key: grant.commit({key: b"deposed"}, revisions={key: 0}),
-          "publish": lambda grant, key: grant.publish(key, b"deposed")}
+          "publish": lambda grant, key: grant.publish(key, b"deposed"),
+          "publishing commit": lambda grant, key: grant.commit(publish={key: b"deposed"})}
 
 
 def test_no_write_passes_after_a_forced_release(client, store, prefix):
@@ -231,6 +232,62 @@ def test_only_published_keys_end_with_their_grant(client, store, prefix):
     successor.release().ok()
     client.call("close").ok()
     assert [key.name for key in store.list()] == [put, rejected, plain]
+
+
+def test_a_transaction_publishes_together_with_its_other_parts(client, store, prefix):
+    epoch, master, old, standby = (prefix + name for name in ("epoch", "master", "old", "standby"))
+    store.commit({old: b""})
+    grant = client.hold(prefix + "lock")
+    revisions = revisions_of(grant.commit({epoch: b"1"}, [old], {master: 0}, {master: b"\xff"}))
+    assert store.list() == [Key(epoch, b"1", revisions[epoch]),
+                            Key(master, b"\xff", revisions[master])]
+    grant.commit(publish={standby: "é"}).ok()
+    grant.put(master, b"changed").ok()
+    assert store.value(standby) == "é".encode()
+    grant.release().ok()
+    assert [key.name for key in store.list()] == [epoch]
+
+
+def test_one_of_many_grants_creates_an_ephemeral_key(client, store, prefix):
+    key, grants = prefix + "master", [client.hold(f"{prefix}{n}") for n in range(8)]
+    with client.together():
+        calls = [grant.commit(revisions={key: 0}, publish={key: grant.id}) for grant in grants]
+    kinds = [call.reply().kind for call in calls]
+    assert sorted(kinds) == ["conflict"] * 7 + ["ok"]
+    winner, loser = grants.pop(kinds.index("ok")), grants.pop()
+    for grant in grants:
+        grant.release().ok()
+    assert store.value(key) == winner.id.encode() and store.writes(key) == 1
+    winner.release().ok()
+    assert store.get(key) is None
+    loser.put(key, b"permanent").ok()  # its conflict has published nothing
+    loser.release().ok()
+    assert store.value(key) == b"permanent"
+
+
+def test_an_invalid_publishing_transaction_writes_nothing(client, store, prefix):
+    a, b, grant = prefix + "a", prefix + "b", client.hold(prefix + "lock")
+    for write in (client.commit({a: b""}, publish={b: b""}), client.commit(publish={b: b""}),
+                  grant.commit({a: b""}, publish={a: b""}),
+                  grant.commit(delete=[a], publish={a: b""}), grant.commit(publish={prefix: b""})):
+        assert write.reply().kind == "invalidArgument"
+    expect_limit(grant.commit(publish={a: bytes(2 << 20)}), MAX_VALUE_BYTES)
+    expect_limit(grant.commit(publish=puts(prefix, 20, bytes(MAX_VALUE_BYTES))), MAX_TXN_BYTES)
+    expect_limit(grant.commit(publish=puts(prefix, 4000)), MAX_OPERATIONS)
+    assert store.list() == [] and grant.held()
+
+
+def test_a_grant_forgets_a_published_key_once_it_has_deleted_it(client, store, prefix):
+    deleted, committed, kept = (prefix + name for name in "abc")
+    grant = client.hold(prefix + "lock")
+    grant.commit(publish=dict.fromkeys([deleted, committed, kept], b"")).ok()
+    grant.delete(deleted).ok()
+    grant.commit(delete=[committed]).ok()
+    assert grant.commit(delete=[kept], revisions={kept: 0}).reply().kind == "conflict"
+    assert grant.commit(revisions={kept: 0}, publish={kept: b""}).reply().kind == "conflict"
+    grant.commit(dict.fromkeys([deleted, committed, kept], b"again")).ok()
+    grant.release().ok()
+    assert [key.name for key in store.list()] == [deleted, committed]
 
 
 def test_a_published_key_ends_with_a_lost_grant_or_a_closed_client(client, store, prefix):

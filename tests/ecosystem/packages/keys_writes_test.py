@@ -199,6 +199,35 @@ def test_an_abandoned_publish_ends_with_its_grant(client, store, key, lock, dela
     assert store.get(key) is None
 
 
+def test_a_key_stays_published_after_an_abandoned_delete(client, gateway, store, key, lock, stack):
+    grant = client.hold(lock)
+    grant.publish(key, b"").ok()
+    delay = delay_all_attempts(gateway, stack)
+    delete = grant.delete(key)
+    delay.wait()
+    abandon(delete)
+    grant.put(key, b"next").ok()
+    grant.release().ok()
+    assert store.get(key) is None
+
+
+def test_a_publish_that_is_abandoned_in_the_queue_has_no_effect(client, gateway, store, key, lock,
+                                                                delay_writes):
+    grant, delay = client.hold(lock), delay_writes()
+    session = session_of_last_acquire(gateway)
+    for n in range(MAX_LARGE_WRITES):
+        client.put(f"{key}{n}", LARGE)
+    wait_for(lambda: len(identities(delay.requests)) == MAX_LARGE_WRITES, "the first are sent", 60)
+    publish = grant.publish(key, LARGE)
+    client.get(key)  # by its response, the publish is waiting for the large writes
+    abandon(publish)
+    delay.end()
+    grant.put(key, b"permanent").ok()
+    grant.release().ok()
+    assert store.value(key) == b"permanent"
+    store.api.send("POST", f"/v1/sessions/{session}/renew", {}).ok()
+
+
 # -- reused sessions -------------------------------------------------------------------------------
 
 def test_a_released_grant_sends_nothing_in_its_reused_session(client, gateway, store, key, lock):
@@ -217,10 +246,13 @@ def test_a_released_grant_sends_nothing_in_its_reused_session(client, gateway, s
     assert store.value(key) == b"successor"
 
 
-def test_a_session_that_has_published_is_closed_instead_of_reused(client, gateway, store, key,
-                                                                  lock):
+@pytest.mark.parametrize("is_deleted", [False, True], ids=["kept", "deleted"])
+def test_a_session_that_has_published_is_closed_instead_of_reused(client, gateway, store, key, lock,
+                                                                  is_deleted):
     grant = client.hold(lock)
     grant.publish(key, b"").ok()
+    if is_deleted:
+        grant.delete(key).ok()
     session = session_of_last_acquire(gateway)
     grant.release().ok()
     assert store.api.send("POST", f"/v1/sessions/{session}/renew", {}).status == 410

@@ -87,8 +87,10 @@ final class KeysDriver {
     items("if").forEach(item -> txn.ifRevision(text(item[0]), Long.parseLong(item[1])));
     if (given.containsKey("text")) {
       items("put").forEach(item -> txn.put(text(item[0]), text(item[1])));
+      items("publish").forEach(item -> txn.publish(text(item[0]), text(item[1])));
     } else {
       items("put").forEach(item -> txn.put(text(item[0]), bytes(item[1])));
+      items("publish").forEach(item -> txn.publish(text(item[0]), bytes(item[1])));
     }
     items("delete").forEach(item -> txn.delete(text(item[0])));
     return txn;

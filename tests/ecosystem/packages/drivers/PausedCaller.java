@@ -71,6 +71,7 @@ final class PausedCaller {
     try (Grant grant = client.lock("keys", OPTIONS)) {
       grant.publish("keys/b", "value");
       grant.keys().put("keys/b", new byte[1]);
+      grant.keys().commit(new Txn().publish("keys/b", "value").publish("keys/c", new byte[1]));
     }
     client.register("keys/c", "value", OPTIONS, Grant::held);
   }

@@ -37,8 +37,9 @@ function keyCallsWith(value, store) {
     () => store.delete(key, options),
     () => store.commit({ delete: [key] }, options),
   ];
-  const txns = [value, { if: value }, { put: value }, { delete: value },
-    { if: { [name()]: value } }, { put: { [name()]: value } }];
+  const txns = [value, { if: value }, { put: value }, { publish: value }, { delete: value },
+    { if: { [name()]: value } }, { put: { [name()]: value } },
+    { publish: { [name()]: value } }];
   return [
     ...withOptions(value), ...withOptions(name(), value), ...withOptions(name(), { signal: value }),
     () => store.put(name(), value),

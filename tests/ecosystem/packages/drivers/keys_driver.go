@@ -58,9 +58,11 @@ func (c *command) each(name string, visit func(key, rest string)) {
 }
 
 func (c *command) txn() holdfast.Txn {
-	t := holdfast.Txn{If: map[string]uint64{}, Put: map[string]string{}}
+	t := holdfast.Txn{If: map[string]uint64{}, Put: map[string]string{},
+		Publish: map[string]string{}}
 	c.each("if", func(key, revision string) { t.If[key], _ = strconv.ParseUint(revision, 10, 64) })
 	c.each("put", func(key, value string) { t.Put[key] = decode(value) })
+	c.each("publish", func(key, value string) { t.Publish[key] = decode(value) })
 	c.each("delete", func(key, _ string) { t.Delete = append(t.Delete, key) })
 	return t
 }

@@ -25,6 +25,7 @@ function txnOf(given) {
   const txn = {};
   if (given.if) txn.if = recordOf(given.if, BigInt);
   if (given.put) txn.put = recordOf(given.put, (word) => valueOf(given, word));
+  if (given.publish) txn.publish = recordOf(given.publish, (word) => valueOf(given, word));
   if (given.delete) txn.delete = given.delete.split(",").map(textOf);
   return txn;
 }

@@ -21,14 +21,15 @@ final class Cell {
     // Preload classes. Loading a class from a directory needs a file descriptor, and if none is
     // free, the JVM never retries the load.
     List.of(Answer.class, Attempt.class, Backoff.class, Batch.class, BatchSupport.class,
-        ClientWriter.class, Commit.class, DistributedLock.class, Grant.class, GrantWriter.class,
-        HoldfastException.class, Json.class, KeyLimits.class, KeyReads.class, KeyValue.class,
-        Keys.class, KeysObserver.class, Leader.class, LeaderLoop.class, LeaderObserver.class,
-        LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class, LockLostException.class,
-        LockedWork.class, LostLockWatch.class, Messages.class, Mirror.class, NearbyStart.class,
-        ObserverReads.class, OtherCellTimeout.class, Outage.class, Pace.class, Race.class,
-        Reads.class, Registration.class, Renewal.class, Request.class, ResponseListener.class,
-        Scheduler.class, Session.class, Survey.class, ThisProcess.class, Transport.class, Txn.class)
+        ClientWriter.class, Commit.class, DistributedLock.class, EphemeralKeys.class, Grant.class,
+        GrantWriter.class, HoldfastException.class, Json.class, KeyLimits.class, KeyReads.class,
+        KeyValue.class, Keys.class, KeysObserver.class, Leader.class, LeaderLoop.class,
+        LeaderObserver.class, LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class,
+        LockLostException.class, LockedWork.class, LostLockWatch.class, Messages.class,
+        Mirror.class, NearbyStart.class, ObserverReads.class, OtherCellTimeout.class, Outage.class,
+        Pace.class, Race.class, Reads.class, Registration.class, Renewal.class, Request.class,
+        ResponseListener.class, Scheduler.class, Session.class, Survey.class, ThisProcess.class,
+        Transport.class, Txn.class)
         .forEach(Class::getNestMembers);
   }
 

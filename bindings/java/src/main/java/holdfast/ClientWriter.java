@@ -3,7 +3,6 @@ package holdfast;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
@@ -49,7 +48,7 @@ final class ClientWriter implements Keys.Writer {
       }
       // Retry beyond the lease's deadline. A session often survives an outage, with its response.
       CompletableFuture<Answer> response = cell.within(Cell.OPEN_WITHIN_MS, call)
-          .run(scope -> commit.send(session, Set.of(), scope, error -> { }));
+          .run(scope -> commit.send(session, key -> false, scope, error -> { }));
       return response.whenComplete((answer, error) -> giveBack(session))
           .thenCompose(ClientWriter::unlessSessionIsGone);
     });

@@ -4,28 +4,38 @@ import holdfast.Answer.Hold;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /** A validated copy of a transaction. The caller's thread encodes it, and the loop sends it. */
 final class Commit {
   private static final int LARGE_BYTES = 16 << 10; // of values
 
+  record Put(String key, byte[] value, Json.Encoded json) {}
+
+  final List<Put> puts = new ArrayList<>(); // including the published keys
+  final List<String> published;
+  final List<String> deletes;
   private final List<List<String>> compares = new ArrayList<>();
-  private final Map<String, Json.Encoded> puts = new LinkedHashMap<>();
-  private final List<String> deletes;
   private int valueBytes;
 
   /** The cell applies the transaction only while it has each of the guards. */
   Commit(Txn txn, List<Hold> guards) throws HoldfastException {
+    published = List.copyOf(txn.publishes.keySet());
+    if (!published.isEmpty() && guards.isEmpty()) {
+      throw new HoldfastException("invalidArgument",
+          "only a grant's transaction can publish: use Grant.keys()", null);
+    }
+    var writes = new ArrayList<>(txn.puts.entrySet());
+    writes.addAll(txn.publishes.entrySet());
     KeyLimits.checkOperations(
-        guards.size() + txn.conditions.size() + txn.puts.size() + txn.deletes.size());
+        guards.size() + txn.conditions.size() + writes.size() + txn.deletes.size());
     int bytes = 0;
     for (Hold hold : guards) {
       bytes += KeyLimits.checkName(hold.lock());
@@ -35,7 +45,7 @@ final class Commit {
       bytes += KeyLimits.checkName(condition.key());
       compares.add(List.of("revision", condition.key(), "==", revisionOf(condition)));
     }
-    for (var put : txn.puts.entrySet()) {
+    for (var put : writes) {
       byte[] value = put.getValue() instanceof String text
           ? KeyLimits.utf8("value", text) : (byte[]) put.getValue();
       KeyLimits.checkValue(value);
@@ -43,7 +53,7 @@ final class Commit {
       valueBytes += value.length;
       // Always base64: JSON's escapes could make a valid transaction too large for a request.
       String base64 = Base64.getEncoder().encodeToString(value);
-      puts.put(put.getKey(), new Json.Encoded("{\"base64\":\"" + base64 + "\"}"));
+      puts.add(new Put(put.getKey(), value, new Json.Encoded("{\"base64\":\"" + base64 + "\"}")));
     }
     deletes = List.copyOf(txn.deletes);
     for (String key : deletes) {
@@ -80,14 +90,14 @@ final class Commit {
 
   /**
    * Sends the transaction with the session's next seq, until the cell responds or the scope ends.
-   * The published keys are attached to the session's lease.
+   * The ephemeral keys are attached to the session's lease.
    */
   CompletableFuture<Answer> send(
-      Session session, Set<String> published, Scope scope, Consumer<Throwable> onFailure) {
+      Session session, Predicate<String> isEphemeral, Scope scope, Consumer<Throwable> onFailure) {
     Lease lease = session.lease;
     var operations = new ArrayList<List<?>>();
-    puts.forEach((key, value) -> operations.add(published.contains(key)
-        ? List.of("put", key, value, lease.number) : List.of("put", key, value)));
+    puts.forEach(put -> operations.add(isEphemeral.test(put.key)
+        ? List.of("put", put.key, put.json, lease.number) : List.of("put", put.key, put.json)));
     deletes.forEach(key -> operations.add(List.of("delete", key)));
     var body = Map.of("seq", session.nextSeq(), "compare", compares, "then", operations);
     var request = new Request("POST", lease.path + "/txn", body, lease.terms.ttlMs());

@@ -88,14 +88,14 @@ public final class Grant implements AutoCloseable {
    * With {@link LockOptions#withMinHold}, the key stays for as long as the lock does.
    */
   public void publish(String key, String value) throws HoldfastException, InterruptedException {
-    writer.publish(key, new Txn().put(key, value));
+    writer.commit(new Txn().publish(key, value));
   }
 
   /**
    * Like {@link #publish(String, String)}, for a binary value.
    */
   public void publish(String key, byte[] value) throws HoldfastException, InterruptedException {
-    writer.publish(key, new Txn().put(key, value));
+    writer.commit(new Txn().publish(key, value));
   }
 
   /**
@@ -241,7 +241,7 @@ public final class Grant implements AutoCloseable {
   }
 
   private CompletableFuture<Void> send(Scope scope) {
-    if (lease.terms.minHoldMs() == 0 && !writer.hasPublished()) {
+    if (lease.terms.minHoldMs() == 0 && !writer.ephemeral.hasPublished()) {
       return session.release(holds, scope).thenRun(() -> pool.keepIdle(session));
     }
     // A release request would free the lock before its minimum hold time, and leave the published

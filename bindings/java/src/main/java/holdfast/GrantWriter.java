@@ -1,10 +1,8 @@
 package holdfast;
 
 import holdfast.Answer.Hold;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
@@ -15,13 +13,12 @@ import java.util.function.Function;
 final class GrantWriter implements Keys.Writer {
   private static final Throwable RELEASED = new Sentinel("its grant has been released");
 
+  final EphemeralKeys ephemeral = new EphemeralKeys();
   private final Grant grant;
   private final Session session;
   private final List<Hold> holds;
   private final AsyncSemaphore turns = new AsyncSemaphore(1);
   private final Scope untilRelease = new Scope();
-  private final Set<String> published = new HashSet<>(); // including unknown outcomes
-  private boolean hasPublished;
   private long warnAtMs; // for the current write
 
   GrantWriter(Grant grant, Session session, List<Hold> holds) {
@@ -33,22 +30,7 @@ final class GrantWriter implements Keys.Writer {
   @Override
   public Map<String, Long> commit(Txn txn) throws HoldfastException, InterruptedException {
     var commit = new Commit(txn, holds);
-    return commit.await(call -> inTurn(commit, call, scope -> send(commit, scope)));
-  }
-
-  /** Commits a transaction that puts this key, and attaches the key to the grant's lease. */
-  void publish(String key, Txn put) throws HoldfastException, InterruptedException {
-    var commit = new Commit(put, holds);
-    commit.await(call -> inTurn(commit, call, scope -> {
-      hasPublished = true;
-      boolean isNew = published.add(key);
-      return send(commit, scope).thenApply(answer -> {
-        if (isNew && answer.error() != null) {
-          published.remove(key);
-        }
-        return answer;
-      });
-    }));
+    return commit.await(call -> inTurn(commit, call));
   }
 
   /** Fails the pending writes. A write with a higher seq than the release would cancel it. */
@@ -56,30 +38,35 @@ final class GrantWriter implements Keys.Writer {
     untilRelease.end(RELEASED);
   }
 
-  boolean hasPublished() {
-    return hasPublished;
-  }
-
-  private CompletableFuture<Answer> inTurn(
-      Commit commit, Scope call, Function<Scope, CompletableFuture<Answer>> send) {
+  private CompletableFuture<Answer> inTurn(Commit commit, Scope call) {
     return new Scope(call, untilRelease, session.lease.scope)
         .run(scope -> turns.run(scope, () -> commit.limitIfLarge(session.lease.cell, scope,
-            () -> grant.held() ? send.apply(scope) : CompletableFuture.failedFuture(RELEASED))))
+            () -> grant.held() ? send(commit, scope) : CompletableFuture.failedFuture(RELEASED))))
         .handle(this::outcomeOf).thenCompose(Function.identity());
+  }
+
+  private CompletableFuture<Answer> send(Commit commit, Scope scope) {
+    warnAtMs = Clock.nowMs() + Cell.OPEN_WITHIN_MS;
+    Runnable undo = ephemeral.noteSending(commit);
+    return commit.send(session, ephemeral::has, scope, this::warnIfStalled).thenApply(answer -> {
+      if (answer.flag("succeeded")) {
+        ephemeral.forget(commit.deletes);
+      } else if (!HoldfastException.hasCode(answer.error(), "leaseNotFound")) {
+        undo.run(); // after leaseNotFound, an earlier attempt may have taken effect
+      }
+      return answer;
+    });
   }
 
   /**
    * Logs the write's first failure after OPEN_WITHIN_MS. While the cell's disks are nearly full,
    * renewals succeed, so nothing else would report the blocked write.
    */
-  private CompletableFuture<Answer> send(Commit commit, Scope scope) {
-    warnAtMs = Clock.nowMs() + Cell.OPEN_WITHIN_MS;
-    return commit.send(session, published, scope, error -> {
-      if (Clock.nowMs() >= warnAtMs) {
-        warnAtMs = Long.MAX_VALUE;
-        session.lease.cell.log.stalledWrite(holds.get(0).lock(), Cell.OPEN_WITHIN_MS, error);
-      }
-    });
+  private void warnIfStalled(Throwable error) {
+    if (Clock.nowMs() >= warnAtMs) {
+      warnAtMs = Long.MAX_VALUE;
+      session.lease.cell.log.stalledWrite(holds.get(0).lock(), Cell.OPEN_WITHIN_MS, error);
+    }
   }
 
   /** A response to a false guard has already ended the lease, because it lacks that hold. */

@@ -82,7 +82,7 @@ public final class Keys {
   }
 
   /**
-   * Applies the transaction, and returns the new revision of each key that it puts. It retries
+   * Applies the transaction, and returns the new revision of each key that it sets. It retries
    * through failovers, and takes effect at most once.
    *
    * <p>After an interrupt, a {@link LockLostException}, or the code unavailable or closed, the

@@ -16,6 +16,7 @@ public final class Txn {
 
   final List<Condition> conditions = new ArrayList<>();
   final Map<String, Object> puts = new LinkedHashMap<>(); // each value is a String or a byte[]
+  final Map<String, Object> publishes = new LinkedHashMap<>();
   final List<String> deletes = new ArrayList<>();
 
   /** Creates an empty transaction. */
@@ -32,19 +33,37 @@ public final class Txn {
 
   /** Sets the key to the value's UTF-8 encoding. This replaces an earlier put of the key. */
   public Txn put(String key, String value) {
-    puts.put(Objects.requireNonNull(key, "key"), Objects.requireNonNull(value, "value"));
-    return this;
+    return set(puts, key, Objects.requireNonNull(value, "value"));
   }
 
   /** Sets the key to a copy of the bytes. This replaces an earlier put of the key. */
   public Txn put(String key, byte[] value) {
-    puts.put(Objects.requireNonNull(key, "key"), Objects.requireNonNull(value, "value").clone());
+    return set(puts, key, Objects.requireNonNull(value, "value").clone());
+  }
+
+  /**
+   * Sets a key that ends with the grant, as {@link Grant#publish(String, String)} does. Only {@link
+   * Grant#keys} can commit the transaction, and the cell rejects it if it also puts the key.
+   */
+  public Txn publish(String key, String value) {
+    return set(publishes, key, Objects.requireNonNull(value, "value"));
+  }
+
+  /**
+   * Like {@link #publish(String, String)}, for a copy of the bytes.
+   */
+  public Txn publish(String key, byte[] value) {
+    return set(publishes, key, Objects.requireNonNull(value, "value").clone());
+  }
+
+  /** Deletes the key, if it exists. The cell rejects a transaction that also sets the key. */
+  public Txn delete(String key) {
+    deletes.add(Objects.requireNonNull(key, "key"));
     return this;
   }
 
-  /** Deletes the key, if it exists. The cell rejects a transaction that also puts the key. */
-  public Txn delete(String key) {
-    deletes.add(Objects.requireNonNull(key, "key"));
+  private Txn set(Map<String, Object> values, String key, Object value) {
+    values.put(Objects.requireNonNull(key, "key"), value);
     return this;
   }
 }

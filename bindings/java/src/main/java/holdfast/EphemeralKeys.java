@@ -1,0 +1,34 @@
+package holdfast;
+
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+
+/**
+ * The keys that a grant's puts attach to its lease. A write counts from when it is sent, because it
+ * may take effect although no response arrives. Only the loop uses this class.
+ */
+final class EphemeralKeys {
+  private final Set<String> published = new HashSet<>();
+  private boolean hasPublished;
+
+  boolean has(String key) {
+    return published.contains(key);
+  }
+
+  /** It stays true after the keys are deleted or rejected. */
+  boolean hasPublished() {
+    return hasPublished;
+  }
+
+  /** Records a transaction, and returns the action to run if the cell rejects it. */
+  Runnable noteSending(Commit commit) {
+    List<String> added = commit.published.stream().filter(key -> !published.contains(key)).toList();
+    hasPublished |= published.addAll(added);
+    return () -> forget(added);
+  }
+
+  void forget(List<String> keys) {
+    keys.forEach(published::remove);
+  }
+}
