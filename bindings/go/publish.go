@@ -14,6 +14,9 @@ func (g *Grant) Publish(ctx context.Context, key, value string) error {
 // It is [Client.Lead] for the election named key, with [Grant.Publish] before each call of work,
 // and it stops, logs and fails as Lead does, except that it also retries a campaign that exceeds a
 // quota. A second process with the same key waits for the first.
+//
+// To change the value, put it through the grant. Later terms publish the last value that was sent
+// that way, unless the cell rejected it.
 func (c *Client) Register(ctx context.Context, key, value string,
 	work func(context.Context, *Grant) error, opts ...Option) error {
 	// Check first, or a standby would learn of its mistake only when it is needed.
@@ -25,8 +28,10 @@ func (c *Client) Register(ctx context.Context, key, value string,
 		c.reportEnd(key, err.Error())
 		return err
 	}
+	registration := &KeyValue{Key: key, Value: value}
 	return c.lead(ctx, key, "", func(ctx context.Context, g *Grant) error {
-		if err := g.Publish(ctx, key, value); err != nil {
+		g.ephemeral.registration = registration
+		if err := g.Publish(ctx, key, registration.Value); err != nil {
 			return err
 		}
 		if err := ctx.Err(); err != nil {

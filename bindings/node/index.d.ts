@@ -296,7 +296,8 @@ export function publish(
 /**
  * Publishes `value` under a key for as long as `work` runs, and again after a loss. It is `lead`
  * for the election with the key's name, so a second process with the same key waits. Unlike `lead`,
- * it retries a campaign that exceeds a quota.
+ * it retries a campaign that exceeds a quota. To change the value, put it through the grant. Later
+ * terms publish the last value that was sent that way, unless the cell rejected it.
  */
 export const register: typeof lead;
 

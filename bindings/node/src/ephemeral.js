@@ -8,11 +8,17 @@ class EphemeralKeys {
     this._published = new Set();
     /** It stays true after the keys are deleted or rejected. */
     this.hasPublished = false;
+    /**
+     * Set by register(), and outlives the grant. Its key stays ephemeral even after a delete, and
+     * its value is the last one that was sent and not rejected.
+     * @type {{key: string, base64: string} | undefined}
+     */
+    this.registration = undefined;
   }
 
   /** @param {string} key */
   has(key) {
-    return this._published.has(key);
+    return this._published.has(key) || key === this.registration?.key;
   }
 
   /**
@@ -22,8 +28,16 @@ class EphemeralKeys {
   noteSending(txn) {
     const added = txn.published.filter((key) => !this._published.has(key));
     for (const key of added) this._published.add(key);
-    this.hasPublished ||= added.length > 0;
-    return () => this.forget(added);
+    if (added.length > 0) this.hasPublished = true;
+    const { registration } = this;
+    const update = txn.puts.find(({ key }) => key === registration?.key);
+    if (!registration || !update) return () => this.forget(added);
+    const before = registration.base64;
+    registration.base64 = update.base64;
+    return () => {
+      this.forget(added);
+      registration.base64 = before;
+    };
   }
 
   /** @param {string[]} keys */

@@ -1,6 +1,7 @@
 // publish() and register(): keys that end with a grant.
 "use strict";
 
+const { Buffer } = require("node:buffer");
 const { GuardedWriter } = require("./commit.js");
 const { invalid } = require("./errors.js");
 const { Grant } = require("./grant.js");
@@ -13,10 +14,15 @@ const RETRIED_CODES = ["unavailable", "resourceExhausted"];
 
 /** @typedef {import("./lead.js").Work} Work */
 
+/** @param {import("../index").Grant} grant */
+function writerOf(grant) {
+  if (!(grant instanceof Grant)) throw invalid("publish() needs a grant from this package");
+  return GuardedWriter.of(grant);
+}
+
 /** @type {typeof import("../index").publish} */
 async function publish(grant, key, value, options = {}) {
-  if (!(grant instanceof Grant)) throw invalid("publish() needs a grant from this package");
-  await GuardedWriter.of(grant).commit({ publishes: [[key, value]] }, signalIn(options));
+  await writerOf(grant).commit({ publishes: [[key, value]] }, signalIn(options));
 }
 
 /**
@@ -33,9 +39,10 @@ async function register(client, key, value, options = {}, work) {
     const checked = checkArguments("register(client, key, value, { signal }, work)", options, work);
     // Check the value now. Otherwise a standby would fail only when it has to take over.
     if (typeof value !== "string") throw invalid("the value of register() must be a string");
-    readPut(key, value);
+    const registration = { key, base64: readPut(key, value).base64 };
     return serveTerms(client, key, "", checked.options, async (grant, signal) => {
-      await publish(grant, key, value, { signal });
+      writerOf(grant).ephemeral.registration = registration;
+      await publish(grant, key, Buffer.from(registration.base64, "base64"), { signal });
       if (grant.held && !signal.aborted) await checked.work(grant, signal);
     }, warn, RETRIED_CODES);
   });

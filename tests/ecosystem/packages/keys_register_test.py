@@ -104,7 +104,7 @@ def test_work_that_fails_on_a_rejected_write_is_registered_again(client, store, 
     registration.expect_stop_signal()
     registration.finish("fail")
     assert registration.expect_work() > token
-    assert store.value(key) == b"address" and not client.warnings(FINAL)
+    assert store.value(key) == b"changed" and not client.warnings(FINAL)
 
 
 def test_a_standby_that_shuts_down_leaves_the_key_alone(client, store, key):
@@ -115,6 +115,85 @@ def test_a_standby_that_shuts_down_leaves_the_key_alone(client, store, key):
     standby.expect_shutdown()
     store.api.wait_waiters(key, 0)
     assert standby.states() == [] and store.get(key) == before
+
+
+# -- the value -------------------------------------------------------------------------------------
+
+def expect_next_term(registration):
+    registration.expect_stop_signal()
+    registration.finish()
+    registration.expect_work()
+
+
+def depose(registration, store, key):
+    store.force_release(key)
+    assert registration.delete(key + "/missing").reply().kind == "lost"
+    expect_next_term(registration)
+
+
+def test_a_registration_returns_with_its_last_value(client, store, key):
+    registration = client.register(key, "ready")
+    registration.expect_work()
+    for value, write in ((b"\xffput", registration.put), (b"", registration.publish),
+                         (b"put", lambda *pair: registration.commit(dict([pair]))),
+                         (b"published", lambda *pair: registration.commit(publish=dict([pair])))):
+        write(key, value).ok()
+        registration.publish(key + "/other", b"other").ok()
+        depose(registration, store, key)
+        assert [each.value for each in store.list()] == [value]
+    depose(registration, store, key)
+    assert store.value(key) == b"published"
+
+
+def test_a_registration_does_not_return_with_a_rejected_or_unsent_value(client, store, key):
+    registration = client.register(key, "ready")
+    registration.expect_work()
+    registration.put(key, b"draining").ok()
+    assert registration.commit({key: b"conflict"}, revisions={key: 0}).reply().kind == "conflict"
+    assert registration.commit({key: b"twice"}, [key]).reply().kind == "invalidArgument"
+    assert registration.put(key, bytes(65537)).reply().kind == "resourceExhausted"
+    store.force_release(key)
+    for value in b"rejected", b"unsent":
+        assert registration.put(key, value).reply().kind == "lost"
+    expect_next_term(registration)
+    assert store.value(key) == b"draining"
+
+
+@pytest.mark.parametrize("outcome", ["abandoned", "session gone", "lease expired"])
+def test_a_registration_returns_with_a_value_whose_outcome_is_unknown(client, gateway, store, key,
+                                                                      stack, outcome):
+    registration = client.register(key, "ready",
+                                   SHORT_TTL_MS if outcome == "lease expired" else LONG_TTL_MS)
+    registration.expect_work()
+    gateway.intercept("txn", delay := Delay(is_applied=outcome == "session gone", is_lost=True))
+    stack.callback(delay.open)
+    write = registration.put(key, b"draining")
+    session = delay.wait().session
+    if outcome == "abandoned":
+        write.cancel()
+        assert write.reply().kind == "cancelled"
+        gateway.pass_all()
+        depose(registration, store, key)
+    else:
+        if outcome == "session gone":
+            store.api.send("DELETE", f"/v1/sessions/{session}").ok()
+            gateway.pass_all()
+        else:
+            gateway.rule = lambda *_: UNAVAILABLE
+        assert write.reply().kind == "lost"
+        gateway.pass_all()
+        expect_next_term(registration)
+    assert store.value(key) == b"draining"
+
+
+def test_a_registration_that_is_deleted_and_put_again_ends_with_its_work(client, store, key):
+    registration = client.register(key, "ready")
+    registration.expect_work()
+    registration.delete(key).ok()
+    registration.put(key, b"back").ok()
+    registration.finish()
+    registration.ok()
+    expect_unregistered(store, key)
 
 
 # -- closing the client ----------------------------------------------------------------------------

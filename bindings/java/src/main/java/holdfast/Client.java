@@ -274,6 +274,9 @@ public final class Client implements AutoCloseable {
    * with the same key therefore waits for the first. Unlike {@code lead}, it retries a campaign
    * that exceeds a quota.
    *
+   * <p>To change the value, put it through the grant. Later terms publish the last value that was
+   * sent that way, unless the cell rejected it.
+   *
    * @throws InterruptedException after a shutdown
    * @throws ExecutionException if the work failed, as in {@code lead}
    * @throws HoldfastException if the campaign or the key is rejected, or the client is closed

@@ -6,14 +6,17 @@ import java.util.Set;
 
 /**
  * The keys that a grant's puts attach to its lease. A write counts from when it is sent, because it
- * may take effect although no response arrives. Only the loop uses this class.
+ * may take effect although no response arrives. Its methods run on the loop.
  */
 final class EphemeralKeys {
+  /** Set before the first write of a registration. Its key stays ephemeral even after a delete. */
+  volatile Registration registration;
+
   private final Set<String> published = new HashSet<>();
   private boolean hasPublished;
 
   boolean has(String key) {
-    return published.contains(key);
+    return published.contains(key) || registration != null && registration.key.equals(key);
   }
 
   /** It stays true after the keys are deleted or rejected. */
@@ -25,7 +28,16 @@ final class EphemeralKeys {
   Runnable noteSending(Commit commit) {
     List<String> added = commit.published.stream().filter(key -> !published.contains(key)).toList();
     hasPublished |= published.addAll(added);
-    return () -> forget(added);
+    if (registration == null) {
+      return () -> forget(added);
+    }
+    byte[] before = registration.value;
+    commit.puts.stream().filter(put -> put.key().equals(registration.key))
+        .forEach(put -> registration.value = put.value());
+    return () -> {
+      forget(added);
+      registration.value = before;
+    };
   }
 
   void forget(List<String> keys) {

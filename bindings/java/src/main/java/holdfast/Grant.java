@@ -10,11 +10,11 @@ import java.util.stream.Collectors;
 public final class Grant implements AutoCloseable {
   private static final long FORCED_CLOSE_WITHIN_MS = 1000;
 
+  final GrantWriter writer;
   private final Pool pool;
   private final Session session;
   private final Lease lease;
   private final List<Hold> holds;
-  private final GrantWriter writer;
   private final Keys keys;
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
   private final Runnable unlink;

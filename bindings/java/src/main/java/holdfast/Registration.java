@@ -5,14 +5,15 @@ import java.util.concurrent.ExecutionException;
 
 /** One call of Client.register(). It publishes the key before each run of the work. */
 final class Registration {
-  private final String key;
-  private final String value;
+  final String key;
+  volatile byte[] value; // the last one that a grant has sent, unless the cell rejected it
+  private final String firstValue;
   private final LeaderWork work;
   private volatile HoldfastException rejection; // of the latest publish
 
   Registration(String key, String value, LeaderWork work) {
     this.key = Objects.requireNonNull(key, "key");
-    this.value = Objects.requireNonNull(value, "value");
+    firstValue = Objects.requireNonNull(value, "value");
     this.work = Objects.requireNonNull(work, "work");
   }
 
@@ -24,7 +25,8 @@ final class Registration {
     try {
       // Check first, or a standby would learn of its mistake only when it is needed.
       KeyLimits.checkName(key);
-      KeyLimits.checkValue(KeyLimits.utf8("value", value));
+      value = KeyLimits.utf8("value", firstValue);
+      KeyLimits.checkValue(value);
     } catch (HoldfastException invalid) {
       loop.reportEnd(invalid);
       throw invalid;
@@ -40,6 +42,7 @@ final class Registration {
   }
 
   private void serveTerm(Grant grant) throws Exception {
+    grant.writer.ephemeral.registration = this;
     try {
       grant.publish(key, value);
     } catch (LockLostException lost) {
