@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// What a key or an event costs in a page, beyond its name and value.
+const itemBytes = 100
+
 // mirror is a copy of the keys under a prefix.
 //
 // Each operation of a transaction has its own revision, and a page of events can end between two of
@@ -51,7 +54,7 @@ func (m *mirror) loadOnce(ctx context.Context) error {
 			m.keys, after = append(m.keys, KeyValue{key.Key, key.value(), key.Revision}), key.Key
 		}
 		if !page.More {
-			return m.catchUp(ctx, page.Revision)
+			return m.replay(ctx, page.Revision)
 		}
 	}
 }
@@ -80,33 +83,53 @@ func (m *mirror) followEvents(ctx context.Context, wait time.Duration) error {
 	if m.cursor == 0 { // a poll from a new cell's cursor omits compacted events without an error
 		return m.load(ctx)
 	}
-	m.apply(page.Items, page.Upto)
-	switch {
-	case page.More:
-		newest, err := m.page(ctx, keysRead(cursorPath, hasItems))
-		if err != nil {
-			return err
-		}
-		return m.catchUp(ctx, newest.Revision)
-	case len(page.Items) == 0:
+	if page.More {
+		return m.catchUp(ctx, page)
+	}
+	m.applyUpTo(page, page.Upto)
+	if len(page.Items) == 0 {
 		return m.checkPrefix(ctx)
 	}
 	return nil
 }
 
-// catchUp replays the events up to exactly this revision. It then checks the prefix, because the
+// catchUp continues from a page of events that is not the last one. Once the events have cost more
+// than a listing would, it lists instead, or a slow observer would fall further behind each time.
+func (m *mirror) catchUp(ctx context.Context, page *keysAnswer) error {
+	// Stop at a fixed revision, because under constant writes More might never become false.
+	newest, err := m.page(ctx, keysRead(cursorPath, hasItems))
+	if err != nil {
+		return err
+	}
+	budget := 0
+	for _, key := range m.keys {
+		budget += itemBytes + len(key.Key) + len(key.Value)
+	}
+	for {
+		if m.applyUpTo(page, newest.Revision); m.cursor >= newest.Revision {
+			return m.checkPrefix(ctx)
+		}
+		for _, event := range page.Items {
+			budget -= itemBytes + len(event.Name) + len(event.Value) + len(event.ValueBase64)
+		}
+		if budget < 0 {
+			return m.load(ctx)
+		}
+		if page, err = m.page(ctx, m.eventsUpTo(m.cursor+1)); err != nil {
+			return err
+		}
+	}
+}
+
+// replay applies the events up to exactly this revision. It then checks the prefix, because the
 // pages would have hidden keys and events if the caller had lost its right in the meantime.
-func (m *mirror) catchUp(ctx context.Context, revision uint64) error {
+func (m *mirror) replay(ctx context.Context, revision uint64) error {
 	for m.cursor < revision {
 		page, err := m.page(ctx, m.eventsUpTo(m.cursor+1))
 		if err != nil {
 			return err
 		}
-		if page.Upto < revision {
-			m.apply(page.Items, page.Upto)
-		} else {
-			m.apply(page.Items, revision)
-		}
+		m.applyUpTo(page, revision)
 	}
 	return m.checkPrefix(ctx)
 }
@@ -122,10 +145,13 @@ func (m *mirror) checkPrefix(ctx context.Context) error {
 	return err
 }
 
-// apply applies the events up to the revision, which becomes the cursor.
-func (m *mirror) apply(events []pageItem, revision uint64) {
+// applyUpTo applies a page's events, except those after the revision, and advances the cursor.
+func (m *mirror) applyUpTo(page *keysAnswer, revision uint64) {
+	if page.Upto < revision {
+		revision = page.Upto
+	}
 	changes := map[string]*KeyValue{}
-	for _, event := range events {
+	for _, event := range page.Items {
 		if event.Revision > revision {
 			break
 		}

@@ -11,8 +11,12 @@ const { pauseMs } = require("./pace.js");
  * @typedef {import("../index").KeyValue} KeyValue
  * @typedef {import("./answer.js").Answer} Answer
  * @typedef {import("./answer.js").Item} Item
+ * @typedef {{items: Item[], more?: boolean, revision: bigint}} Page
  * @typedef {(fields: import("./observer.js").ReadFields) => Promise<Answer>} Read
  */
+
+// What a key or an event costs in a page, beyond its name and value.
+const ITEM_BYTES = 100;
 
 // A Uint8Array can't be frozen, so each access makes a copy. All keys share this getter, because a
 // closure for each would take several times the memory.
@@ -64,6 +68,10 @@ function isBefore(name, other) {
   while (at < name.length && name[at] === other[at]) at += 1;
   return (name.codePointAt(at) ?? -1) < (other.codePointAt(at) ?? -1);
 }
+
+/** @param {Partial<Pick<Item, "key" | "name" | "value" | "valueBase64">>[]} items keys or events */
+const sizeOf = (items) => items.reduce((sum, { key, name, value, valueBase64 }) =>
+  sum + ITEM_BYTES + String(key ?? name).length + String(valueBase64 ?? value ?? "").length, 0);
 
 /**
  * Each operation of a transaction has its own revision, and a page of events can end between two of
@@ -124,37 +132,44 @@ class Mirror {
       const after = page.items[page.items.length - 1].key;
       page = await this._listKeys(`&after=${encodeURIComponent(after)}`);
     }
-    await this._catchUp(page.revision);
+    while (this._cursor < page.revision) {
+      this._applyUpTo(await this._listEvents(this._cursor + 1n), page.revision);
+    }
   }
 
   /** @param {number} waitMs */
   async _poll(waitMs) {
     const page = await this._listEvents(this._cursor, waitMs);
     // After the cursor 0 of an empty cell, a node omits compacted events without an error.
-    if (this._cursor === 0n && page.revision > 0n) {
-      await this.load();
-    } else {
-      this._apply(page.items, page.revision);
-      // Stop at a fixed revision, because under constant writes `more` might never become false.
-      if (page.more) await this._catchUp((await this._listKeys("&limit=1")).revision);
-    }
+    if (this._cursor === 0n && page.revision > 0n) await this.load();
+    else if (page.more) await this._catchUp(page);
+    else this._applyUpTo(page, page.revision);
     return page.items.length > 0;
   }
 
-  /** @param {bigint} revision */
-  async _catchUp(revision) {
-    while (this._cursor < revision) {
-      const page = await this._listEvents(this._cursor + 1n);
-      this._apply(page.items, page.revision < revision ? page.revision : revision);
+  /**
+   * Once the events have cost more than a listing would, it lists instead, or a slow observer would
+   * fall further behind each time.
+   * @param {Page} page of events, which is not the last one
+   */
+  async _catchUp(page) {
+    // Stop at a fixed revision, because under constant writes `more` might never become false.
+    const { revision: newest } = await this._listKeys("&limit=1");
+    for (let budget = sizeOf(this.keys); ; page = await this._listEvents(this._cursor + 1n)) {
+      this._applyUpTo(page, newest);
+      if (this._cursor >= newest) return;
+      budget -= sizeOf(page.items);
+      if (budget < 0) return this.load();
     }
   }
 
   /**
-   * @param {Item[]} events
-   * @param {bigint} upto later events are ignored
+   * @param {Page} page of events
+   * @param {bigint} last later events are ignored
    */
-  _apply(events, upto) {
-    for (const event of events) {
+  _applyUpTo(page, last) {
+    const upto = page.revision < last ? page.revision : last;
+    for (const event of page.items) {
       const { type, name, revision } = event;
       if (BigInt(revision) > upto) break;
       if (type !== "put" && type !== "delete") continue; // locks have events under the same prefix

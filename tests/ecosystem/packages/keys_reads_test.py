@@ -1,6 +1,7 @@
 """Lists and observers whose pages are short, slow, or from different moments or cells."""
 
 import collections
+import itertools
 import json
 import threading
 
@@ -31,6 +32,14 @@ def change_after_each_page(gateway, changes):
     gateway.rule = rule
 
 
+def listings(gateway):
+    """An item for each listing. Consecutive attempts of its first page count once."""
+    requests = [each for each in gateway.requests if each.route in ("keys", "events")]
+    is_first = [each.route == "keys" and "limit" not in each.query and not each.query.get("after")
+                for each in requests]
+    return [key for key, _ in itertools.groupby(is_first) if key]
+
+
 def test_reads_need_no_session(client, gateway, store, prefix):
     state = store.commit({prefix + "a": b""})
     assert [client.get(prefix + "a")] == client.list(prefix) == state
@@ -46,6 +55,7 @@ def test_reads_need_no_session(client, gateway, store, prefix):
 def test_a_page_of_events_that_ends_inside_a_transaction_is_not_reported(
         client, gateway, store, prefix, limit, size, count):
     names = [f"{prefix}{n:03}" for n in range(size)]
+    store.fill([f"{prefix}large{n}" for n in range(3)], bytes(64_000))  # so it doesn't list again
     store.fill(names)
     gateway.page_limits, delay, pages = {"events": limit}, Delay(), []
 
@@ -61,6 +71,7 @@ def test_a_page_of_events_that_ends_inside_a_transaction_is_not_reported(
     delay.open()
     store.expect_latest(observation)
     assert any(page.get("more") and len(page["items"]) % size for page in pages)
+    assert len(listings(gateway)) == 1
 
 
 @pytest.mark.parametrize("verb", ["list", "observe"])
@@ -164,15 +175,36 @@ def test_a_slow_reader_gets_the_last_state_and_blocks_no_other_call(client, stor
     store.expect_latest(observation)
 
 
+@pytest.mark.parametrize("backlog", ["text", "binary", "empty", "locks"])
+def test_an_observer_lists_again_instead_of_reading_a_long_backlog(client, gateway, store, prefix,
+                                                                   backlog):
+    key = prefix + "a"
+    value = {"text": b"a" * 6000, "binary": b"\xff" * 6000}.get(backlog, b"")
+    store.commit({key: value})
+    gateway.page_limits = {"events": 3}
+    observation = client.observe(prefix, step=1)
+    assert observation.next() == store.history[-1]
+    session = store.api.open(ttlMs=600_000)
+    for n in range(40):
+        if backlog == "locks":
+            session.hold({"name": f"{key}{n}"})
+        else:
+            store.commit({key: value})
+    state = store.commit({key: b"last"})
+    observation.step()
+    assert observation.next() == state
+    assert len({each.query["after"] for each in gateway.requests_to("events")}) == 1
+
+
 def test_an_observer_polls_instead_of_listing_again(client, gateway, store, prefix):
     store.commit({prefix + "a": b""})
     observation = client.observe(prefix)
     store.expect_latest(observation)
-    listings = len(gateway.requests_to("keys"))
+    pages = len(gateway.requests_to("keys"))
     for n in range(10):
         store.commit({prefix + "a": b"%d" % n})
         store.expect_latest(observation)
-    assert len(gateway.requests_to("keys")) == listings
+    assert len(gateway.requests_to("keys")) == pages
     assert len({each.path for each in gateway.requests_to("events")}) < 25
     client.call("close").ok()
     assert observation.reply().kind == "closed"

@@ -37,6 +37,10 @@ public final class KeyValue {
     return revision;
   }
 
+  int size() {
+    return key.length() + value.length;
+  }
+
   @Override
   public boolean equals(Object other) {
     return other instanceof KeyValue that && revision == that.revision && key.equals(that.key)

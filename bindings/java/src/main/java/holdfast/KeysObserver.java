@@ -12,16 +12,11 @@ import java.util.concurrent.locks.ReentrantLock;
  * goes to one of them.
  */
 public final class KeysObserver implements AutoCloseable {
-  /** What the mirror needs next. An interrupt leaves it unchanged, so that next() can resume. */
-  private enum Step {
-    LOAD, POLL, CATCH_UP
-  }
-
   private final String prefix;
   private final ObserverReads reads;
   private final ReentrantLock reading = new ReentrantLock(); // guards the fields below
   private final Mirror mirror;
-  private Step step = Step.LOAD;
+  private boolean mustLoad = true;
   private List<KeyValue> reported; // null before the first report
 
   KeysObserver(Cell cell, Scope clientScope, String prefix) {
@@ -70,26 +65,23 @@ public final class KeysObserver implements AutoCloseable {
   /** Takes one step, and returns true if the mirror is then consistent. */
   private boolean advance() throws HoldfastException, InterruptedException {
     try {
-      if (step == Step.LOAD) {
+      if (mustLoad) {
         mirror.load();
-        step = Step.POLL;
-      } else if (step == Step.CATCH_UP) {
-        mirror.catchUp();
-        step = Step.POLL;
+        mustLoad = false;
       } else {
-        step = poll();
+        poll();
       }
     } catch (HoldfastException error) {
-      step = Step.LOAD; // also after a lost right, which may have hidden events
+      mustLoad = true; // also after a lost right, which may have hidden events
       if (!HoldfastException.hasCode(error, "compacted")) {
         throw error;
       }
       reads.sleep(Pace.jitter(ObserverReads.POLL_EVERY_MS));
     }
-    return step == Step.POLL;
+    return !mustLoad;
   }
 
-  private Step poll() throws HoldfastException, InterruptedException {
+  private void poll() throws HoldfastException, InterruptedException {
     long cursor = mirror.cursor();
     Answer page = reads.poll(KeyReads.poll(prefix, cursor, ObserverReads.LONG_POLL_MS),
         KeyReads.poll(prefix, cursor, 0));
@@ -99,10 +91,13 @@ public final class KeysObserver implements AutoCloseable {
       reads.sleep(page.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
     }
     if (cursor == 0) {
-      return Step.LOAD; // a poll from a new cell's cursor omits compacted events without an error
+      mustLoad = true; // a poll from a new cell's cursor omits compacted events without an error
+    } else if (page.flag("more")) {
+      mustLoad = true; // in case of an interrupt, since the page may end inside a transaction
+      mustLoad = !mirror.catchUp(page);
+    } else {
+      mirror.apply(page, page.revision("upto"));
     }
-    mirror.apply(page, page.revision("upto"));
-    return page.flag("more") ? Step.CATCH_UP : Step.POLL;
   }
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {

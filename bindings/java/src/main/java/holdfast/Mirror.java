@@ -12,6 +12,9 @@ import java.util.TreeMap;
  * newest.
  */
 final class Mirror {
+  // What a key or an event costs in a page, beyond its name and value.
+  private static final int ITEM_BYTES = 100;
+
   private final String prefix;
   private final KeyReads.Reader reader;
   private final SortedMap<String, KeyValue> keys = new TreeMap<>(Mirror::compareAsUtf8);
@@ -48,9 +51,29 @@ final class Mirror {
     replayUpTo(page.revision("revision"));
   }
 
-  /** Makes the copy consistent after a page of events that was not the last one. */
-  void catchUp() throws HoldfastException, InterruptedException {
-    replayUpTo(reader.read(KeyReads.newest(prefix)).revision("revision"));
+  /**
+   * Continues from a page of events that is not the last one, until the copy is consistent. It
+   * returns false instead once the events have cost more than a listing would, or a slow observer
+   * would fall further behind each time.
+   */
+  boolean catchUp(Answer first) throws HoldfastException, InterruptedException {
+    // Stop at a fixed revision, because under constant writes there may always be more events.
+    long newest = reader.read(KeyReads.newest(prefix)).revision("revision");
+    long budget = keys.values().stream().mapToLong(key -> ITEM_BYTES + key.size()).sum();
+    for (Answer page = first; ; page = reader.read(KeyReads.backlog(prefix, cursor))) {
+      apply(page, newest);
+      if (cursor >= newest) {
+        checkPrefix();
+        return true;
+      }
+      for (Answer event : page.objects("items")) {
+        budget -= ITEM_BYTES + event.text("name").length() + event.text("value").length()
+            + event.text("valueBase64").length();
+      }
+      if (budget < 0) {
+        return false;
+      }
+    }
   }
 
   /**
