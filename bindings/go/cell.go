@@ -33,6 +33,7 @@ type cell struct {
 	budget      retryBudget
 	delay       outageDelay
 	descriptors descriptors
+	others      otherCells
 	renewer     *renewer
 	log         *logger
 	owner       fields
@@ -193,6 +194,7 @@ func (c *cell) moveOnFrom(t target, since time.Duration) {
 // serve a read may still be unable to renew. An attempt that was sent before startNearby doesn't
 // undo its choice. It returns true if it made t the preferred address.
 func (c *cell) noteAnswer(t target, sent time.Duration, hasRenewed bool) bool {
+	c.others.noteOwnCell()
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if c.failure, c.outage = nil, nil; !hasRenewed || sent < c.startedAt {
@@ -210,6 +212,7 @@ func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 
 func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	c.hint.drop(t)
+	c.others.noteFailure(err)
 	if isForeign(err) || c.mayBeOtherCell(err) {
 		p.closeIdle() // a load balancer may route a new connection to another node
 	}

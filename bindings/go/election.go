@@ -20,7 +20,8 @@ type Leader struct {
 
 // Campaign waits until the caller is elected leader of name, and publishes value for its term.
 // Releasing the grant resigns. The grant's context is cancelled when the caller resigns or loses
-// the leadership. As with [Client.Lock], ctx limits only the wait.
+// the leadership. As with [Client.Lock], ctx limits only the wait. It returns [ErrUnavailable] if
+// for 30 s only a restored copy of the client's cell responds.
 //
 // An election has one leader and one name, so [WithShared], [WithNames], [WithCapacity] and
 // [WithPermits] cause an [Error] with the code invalidArgument. So does a name that is in use as a
@@ -50,7 +51,11 @@ func (c *Client) Campaign(ctx context.Context, name, value string, opts ...Optio
 		case <-ctx.Done():
 		}
 	}()
-	g, err := c.acquire(ctx, o, true)
+	var g *Grant
+	err = c.cell.others.unlessReplaced(ctx, true, func(ctx context.Context) (err error) {
+		g, err = c.acquire(ctx, o, true)
+		return err
+	})
 	if err != nil && c.leaders.isClosing() {
 		return nil, ErrClosed
 	}

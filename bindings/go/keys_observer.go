@@ -1,18 +1,13 @@
 package holdfast
 
-import (
-	"context"
-	"errors"
-	"time"
-)
+import "context"
 
 // Observe calls onChange with what [Keys.List] returns, even if that is empty, and again after
 // changes. It may skip a state, but never the last one, and it never shows part of a transaction or
 // goes back to an earlier state. Each call gets a new slice, which onChange may keep or modify.
 //
 // Observe blocks, and calls onChange in the caller's goroutine. It treats an outage as
-// [Client.Observe] does, and returns the same errors, or the first error of onChange. It also
-// returns [ErrUnavailable] if for 30 s only other cells respond, as they do after a restore.
+// [Client.Observe] does, and returns the same errors, or the first error of onChange.
 func (k *Keys) Observe(ctx context.Context, prefix string, onChange func([]KeyValue) error) error {
 	if onChange == nil {
 		return &Error{"invalidArgument", "Observe needs a function to call"}
@@ -71,49 +66,6 @@ func fingerprintOf(keys []KeyValue) fingerprint {
 	return state
 }
 
-// ask retries a read until the client's own cell responds, or other cells have replaced it.
 func (o *keysObserver) ask(ctx context.Context, r request) (*answer, error) {
-	untilReplaced, giveUp := context.WithCancel(ctx)
-	defer giveUp()
-	others := &otherCells{giveUp: giveUp}
-	defer others.reset()
-	r.onFailure = others.noteFailure
-	got, err := o.client.askAsObserver(untilReplaced, o.prefix, o.hasReported, r)
-	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
-		return nil, because(ErrUnavailable, others.latest)
-	}
-	return got, err
-}
-
-// otherCells calls giveUp once other cells, and only those, have been responding for giveUpAfter.
-type otherCells struct {
-	giveUp       func()
-	isResponding bool
-	since        time.Duration
-	latest       error // the latest response's error, which has the IDs of both cells
-	timer        funcTimer
-}
-
-func (o *otherCells) noteFailure(err error) {
-	var fromNode *Error
-	switch {
-	case isForeign(err):
-		if o.latest = err; !o.isResponding {
-			o.isResponding, o.since = true, now()
-		}
-		// The timer starts only when the backoff may delay the next response beyond the limit. One
-		// stray response at the start of an outage therefore doesn't stop the observer.
-		if left := o.since + giveUpAfter - now(); left <= longestDelay && o.timer == nil {
-			o.timer = afterFunc(left, o.giveUp)
-		}
-	case errors.As(err, &fromNode): // the client's own cell still exists, but may have no leader
-		o.reset()
-	}
-}
-
-func (o *otherCells) reset() {
-	if o.timer != nil {
-		o.timer.Stop()
-	}
-	o.isResponding, o.timer = false, nil
+	return o.client.askAsObserver(ctx, o.prefix, o.hasReported, r)
 }

@@ -28,7 +28,7 @@ const (
 // logged, and counts as a loss. So does [ErrUnavailable], or the expired deadline of one of this
 // package's requests, except during a shutdown. The error of the cancelled context is not a
 // failure. After a panic, Lead resigns and the panic continues. It also returns any error of
-// Campaign except [ErrUnavailable].
+// Campaign, but [ErrUnavailable] only if the cell was restored, so that the program can restart.
 //
 // Lead logs a warning if it ends for any reason other than a shutdown or a closed client, and if
 // work hasn't returned one TTL after a loss.
@@ -107,7 +107,7 @@ func (c *Client) serveTerms(ctx context.Context, name, value string,
 			}
 		case ctx.Err() != nil:
 			return nil, nil
-		case isTemporary(err):
+		case isTemporary(err) && !errors.Is(err, errReplaced):
 			c.cell.log.election(name, "the campaign failed, and will be retried", err)
 		default:
 			return nil, err

@@ -26,8 +26,9 @@ const (
 //
 // The error is never nil. It matches ctx.Err() once ctx is done, and [ErrClosed] once the client is
 // closed. It is an [Error] if the cell rejects the request, as for an invalid name or a missing
-// permission. Before the first call of onChange, it can also be [ErrUnavailable], if TLS is refused
-// or a new client's endpoints lead to two cells.
+// permission. It is [ErrUnavailable] if for 30 s only other cells respond, as after a restore.
+// Before the first call of onChange, that can also mean that TLS is refused, or that a new client's
+// endpoints lead to two cells.
 func (c *Client) Observe(ctx context.Context, name string, onChange func(*Leader)) error {
 	o := &observer{client: c, name: name, onChange: onChange}
 	return c.read(ctx, name, o.run)
@@ -148,8 +149,8 @@ func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
 	return o.client.askAsObserver(ctx, o.name, o.hasReported, r)
 }
 
-// askAsObserver retries a read until the client's own cell responds. It returns a rejection as an
-// error.
+// askAsObserver retries a read until the client's own cell responds, or other cells have replaced
+// it. It returns a rejection as an error.
 func (c *Client) askAsObserver(
 	ctx context.Context, name string, hasReported bool, r request,
 ) (*answer, error) {
@@ -160,7 +161,11 @@ func (c *Client) askAsObserver(
 	// Before the first report, a TLS error suggests misconfiguration. Later it counts as an outage.
 	r.givesUp = !hasReported
 	defer afterFunc(giveUpAfter, func() { c.cell.log.unanswered(name, c.cell.describeOutage()) }).Stop()
-	got, err := c.cell.ask(ctx, c.ctx, r)
+	var got *answer
+	err := c.cell.others.unlessReplaced(ctx, false, func(ctx context.Context) (err error) {
+		got, err = c.cell.ask(ctx, c.ctx, r)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -169,7 +169,8 @@ export interface Client extends Disposal {
    * Yields the current state, and then each change of the token or the value. It may skip a
    * short-lived state, but never yields an older term after a newer one. It retries through
    * outages, and throws if the signal aborts, the client is closed or the cell rejects the read.
-   * It logs one warning after 30 s without a response.
+   * After 30 s without a response, it logs one warning, and throws `unavailable` if other cells
+   * have responded instead, as after a restore.
    */
   observe(name: string, options?: ReadOptions): Observer;
   /**
@@ -201,7 +202,8 @@ export function connect(config?: Config | Endpoints): Client;
  * the confirmation, the error is logged and counts as a loss. So does `unavailable`, or the
  * `AbortSignal.timeout()` of one of this package's requests, except during a shutdown. Throwing an
  * AbortError or the reason of the aborted signal is not a failure. `lead` also rejects with any
- * error of `campaign` except `unavailable`.
+ * error of `campaign`, but with `unavailable` only if the cell was restored, so that the program
+ * can restart.
  *
  * It logs a warning if it ends for any reason other than a shutdown or a closed client, and if
  * `work` hasn't settled one TTL after a loss.
@@ -261,7 +263,7 @@ export interface Keys {
   /**
    * Yields what `list` returns, and again after changes. It may skip states, but never shows part
    * of a transaction, goes back or misses the last state. It retries and throws as
-   * `Client.observe` does, and also throws `unavailable` if only other cells respond for 30 s.
+   * `Client.observe` does.
    */
   observe(prefix: string, options?: ReadOptions): KeysObserver;
   /** Sets the key, and resolves to its new revision. It fails as `commit` does. */

@@ -11,6 +11,7 @@ const { Leaders } = require("./leaders.js");
 const { Log } = require("./log.js");
 const { printable } = require("./message.js");
 const { readCampaignOptions } = require("./options.js");
+const { isReplaced } = require("./other_cells.js");
 
 const PAUSE_MS = 1000;
 const HAS_ENDED = "lead() has ended, and won't campaign again";
@@ -120,7 +121,7 @@ async function serveTerms(client, name, value, options, work, warn, retriedCodes
     while (!isAborted(stop)) {
       const grant = await client.campaign(name, value, options).catch((error) => {
         if (isAborted(stop)) return;
-        if (!hasCode(error, ...retriedCodes)) throw error;
+        if (!hasCode(error, ...retriedCodes) || isReplaced(error)) throw error;
         warn(`the campaign failed, and will be retried: ${messageOf(error)}`);
       });
       if (grant) {

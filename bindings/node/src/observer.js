@@ -1,7 +1,7 @@
 // What the observers of elections and of keys share: their reads, and their iterator.
 "use strict";
 
-const { Scope, scoped } = require("./abort.js");
+const { Scope } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
 const { makeDisposable } = require("./dispose.js");
 const { DEFAULT_TTL_MS } = require("./options.js");
@@ -12,7 +12,7 @@ const LONGEST_PAUSE_MS = 1000;
 /**
  * @typedef {import("./answer.js").Answer} Answer
  * @typedef {import("./race.js").Request} Request
- * @typedef {Pick<Request, "path" | "waitMs" | "check" | "isAboutKeys" | "onFailure">} ReadFields
+ * @typedef {Pick<Request, "path" | "waitMs" | "check" | "isAboutKeys">} ReadFields
  */
 
 /**
@@ -30,7 +30,7 @@ const checkPage = (field, least = 0n) => ({ error, items, [field]: cursor = "" }
     ? new Error("the response is stale: it shows an earlier revision") : undefined;
 };
 
-/** Sends an observer's reads, which retry through outages. */
+/** Sends an observer's reads, which retry until the cell responds or has been replaced. */
 class ObserverReads {
   /**
    * @param {import("./cell.js").Cell} cell
@@ -53,7 +53,8 @@ class ObserverReads {
       ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: !this._hasConnected,
     };
     const warning = setTimeout(this._warn, OPEN_WITHIN_MS);
-    const answer = await scoped(signals, (signal) => this._cell.read(request, signal))
+    const answer = await this._cell.router.otherCells
+      .unlessReplaced(signals, false, (signal) => this._cell.read(request, signal))
       .finally(() => clearTimeout(warning));
     this._hasConnected = true;
     return answer;

@@ -8,6 +8,7 @@ const { now } = require("./clock.js");
 const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
 const { unavailable } = require("./errors.js");
 const { LeaderHint } = require("./hint.js");
+const { OtherCells } = require("./other_cells.js");
 const { Outage } = require("./outage.js");
 const { RetryBudget, SHORT_WAIT_MS } = require("./pace.js");
 
@@ -46,6 +47,7 @@ class Router {
     /** @type {Error | undefined} the last attempt's error, cleared by a usable response */
     this.lastFailure = undefined;
     this.outage = new Outage(endpoints);
+    this.otherCells = new OtherCells();
     this.delay = new OutageDelay();
     this.answeredAt = -Infinity;
     /** @type {Set<object>} unfinished requests, other than polls, that have lacked a descriptor */
@@ -161,6 +163,7 @@ class Router {
     if (!hasMissed) this._budget.earn(); // only timely responses earn a retry
     this.lastFailure = undefined;
     this.outage.clear();
+    this.otherCells.onOwnCell();
     if (isHinted) return false;
     this.answeredAt = now();
     if (!hasRenewed || sent < this._startedAt) return false;
@@ -191,6 +194,7 @@ class Router {
   onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
     this.hint.drop(attempt.target);
+    this.otherCells.onFailure(error);
     // A load balancer may route a new connection to another node.
     if (this.mayBeOtherCell(error) || error instanceof OtherCell) connections.closeIdle();
     const saysLess = this.mayBeOtherCell(this.lastFailure) && !this.mayBeOtherCell(error);

@@ -3,7 +3,7 @@
 "use strict";
 
 const { Scope, abortable, onAbort, scoped } = require("./abort.js");
-const { OtherCell, readAnswer } = require("./answer.js");
+const { OtherCell, RestoredCell, readAnswer } = require("./answer.js");
 
 // Upper bounds on how long an unresponsive address delays the client's first lock.
 const WITHIN_MS = 3000;
@@ -14,12 +14,31 @@ const AFTER_A_MAJORITY_MS = 250;
 const STATUS = { method: "GET", path: "/v1/status?stale=true" };
 
 /**
+ * Returns true if one cell was restored from the other, or both from a third.
+ * @param {string} one
+ * @param {string} other
+ */
+const areCopies = (one, other) => one.slice(0, 8) === other.slice(0, 8);
+
+/**
  * @param {string} one
  * @param {string} other
  */
 function twoCells(one, other) {
-  return new OtherCell(`the endpoints belong to two cells, ${one} and ${other}: ` +
-    "stop the unwanted cell, or make a new client if the cell was replaced");
+  const advice = areCopies(one, other)
+    ? "the cell was restored, so list either the old nodes or the new ones"
+    : "stop the unwanted cell, or make a new client if the cell was replaced";
+  return new OtherCell(`the endpoints belong to two cells, ${one} and ${other}: ${advice}`);
+}
+
+/**
+ * @param {string} own the cell to which the client is bound
+ * @param {string} other
+ */
+function notOwnCell(own, other) {
+  if (!areCopies(own, other)) return twoCells(own, other);
+  return new RestoredCell(`the cell was restored: this client uses cell ${own}, but a node ` +
+    `belongs to cell ${other}, so restart the program or make a new client`);
 }
 
 /** @param {import("./connections.js").Response} response to STATUS, which a proxy may reject */
@@ -62,4 +81,4 @@ async function survey(cell, id) {
   return agreeing;
 }
 
-module.exports = { STATUS, WITHIN_MS, statusIn, survey, twoCells };
+module.exports = { STATUS, WITHIN_MS, notOwnCell, statusIn, survey };

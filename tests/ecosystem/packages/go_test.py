@@ -33,7 +33,7 @@ def test_keys_pass_their_cases_in_go_under_the_race_detector(commands, cell):
     assert "--- PASS: TestKeys" in said, said
 
 
-def test_an_observer_of_keys_gives_up_only_if_other_cells_keep_responding(tmp_path):
+def test_an_observer_or_a_campaign_gives_up_only_if_other_cells_keep_responding(tmp_path):
     package = installed.copy_package("go", tmp_path)
     shutil.copy(installed.DRIVERS / "go_other_cells_test.go", package)
     assert "--- PASS: Test" in installed.run("go", "test", "-v", "-vet=off", cwd=package)

@@ -461,7 +461,7 @@ def test_an_unconfirmed_resignation_returns_unless_the_work_failed(elections_in,
     failing.expect("working")
 
 
-def test_only_python_follows_a_restored_cell(elections_in, own_cell, tmp_path):
+def test_python_follows_a_restored_cell_and_the_others_fail(elections_in, own_cell, tmp_path):
     own_cell.change("snapshot", "save", tmp_path / "cell.hf")
     own_cell.change(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
                     "--cluster", own_cell.founders)
@@ -475,5 +475,7 @@ def test_only_python_follows_a_restored_cell(elections_in, own_cell, tmp_path):
     leaders.send("cancel")
     leaders.of(*PYTHON_FORMS).expect("working")
     bound = leaders.of("go", "node", "java")
-    bound.wait_logged(RETRYING)
-    bound.expect_nothing()
+    bound.of("go").expect("failed holdfast: the cell is unavailable")
+    bound.of("node", "java").expect("unavailable")
+    bound.expect_final_warning("the cell was restored")
+    assert not any(each.logged("unwanted") for each in bound)

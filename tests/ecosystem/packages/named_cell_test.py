@@ -12,7 +12,7 @@ from driver import Driver
 from gateway import Gateway
 from http_api import Api
 from locks_test import holders
-from probes import FAILED, OK, PACKAGES
+from probes import FAILED, NATIVE, OK, PACKAGES
 from proxy import Proxy
 
 cell = cell_fixture(nodes=1, scope="module")
@@ -86,7 +86,7 @@ def test_a_balancer_may_give_each_connection_to_another_cell(outcomes, client, c
 
 
 def test_a_restored_cell_needs_no_new_item_but_is_still_refused_beside_the_old_one(
-        probe, cell, item, stack, tmp_path):
+        probe, client, cell, item, stack, tmp_path):
     restored = stack.enter_context(Cell(nodes=1, start=False))
     cell.change("snapshot", "save", tmp_path / "cell.hf")
     cell.change(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
@@ -98,6 +98,7 @@ def test_a_restored_cell_needs_no_new_item_but_is_still_refused_beside_the_old_o
     (alone, both), _ = probe([(OK, f"{restored.endpoints},{item}", "", "", ""),
                               (OK, f"{restored.endpoints},{cell.endpoints},{item}", "", "", "")])
     assert alone.split()[0] == OK and "two cells" in both, (alone, both)
+    assert "stop the unwanted cell" not in both or client in NATIVE
 
 
 def test_a_client_that_has_its_cell_leaves_a_connection_to_a_stray(

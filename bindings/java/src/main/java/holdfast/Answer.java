@@ -54,8 +54,16 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   static final class Foreign extends Unusable {
     private static final long serialVersionUID = 1;
 
+    /** True if that cell is a restored copy of the client's own. */
+    final boolean isRestored;
+
     Foreign(String message) {
+      this(message, false);
+    }
+
+    Foreign(String message, boolean isRestored) {
       super(message);
+      this.isRestored = isRestored;
     }
   }
 
@@ -173,15 +181,18 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
 
   private void requireOwnCell(Request request, Supplier<String> summary) throws Foreign {
     for (String shown : List.of(origin, cellId(), text("cell"))) {
-      String flaw = shown.isEmpty() ? null : request.checkCell.apply(shown);
+      Foreign flaw = shown.isEmpty() ? null : request.checkCell.apply(shown);
       if (flaw != null) {
-        throw new Foreign(flaw);
+        throw flaw;
       }
     }
     List<String> owners = request.cellsOfSessions();
     List<Answer> results = list("results").isEmpty() ? List.of(this) : objects("results");
     if (!owners.isEmpty() && (origin.isEmpty()
         ? results.stream().allMatch(Answer::isOfAnotherCell) : !owners.contains(origin))) {
+      if (Survey.areCopies(owners.get(0), origin)) {
+        throw Survey.notOwnCell(owners.get(0), origin);
+      }
       HoldfastException first = results.get(0) == this ? null : results.get(0).error();
       throw new Foreign(first == null ? summary.get() : first.getMessage());
     }

@@ -1,6 +1,5 @@
 package holdfast;
 
-import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
@@ -26,7 +25,7 @@ final class Cell {
         KeyValue.class, Keys.class, KeysObserver.class, Leader.class, LeaderLoop.class,
         LeaderObserver.class, LeaderTerm.class, LeaderWork.class, Lease.class, LockInfo.class,
         LockLostException.class, LockedWork.class, LostLockWatch.class, Messages.class,
-        Mirror.class, NearbyStart.class, ObserverReads.class, OtherCellTimeout.class, Outage.class,
+        Mirror.class, NearbyStart.class, ObserverReads.class, OtherCells.class, Outage.class,
         Pace.class, Race.class, Reads.class, Registration.class, Renewal.class, Request.class,
         ResponseListener.class, Scheduler.class, Session.class, Survey.class, ThisProcess.class,
         Transport.class, Txn.class)
@@ -81,10 +80,14 @@ final class Cell {
   CompletableFuture<Answer> askOwn(Request request, Scope caller) {
     request.checkCell = this::checkId;
     request.needsOrigin = true;
-    return ask(request, caller).thenCompose(answer ->
-        answer.origin().isEmpty() || answer.error() != null
-            ? CompletableFuture.completedFuture(answer)
-            : confirm(answer.origin(), caller).thenApply(done -> answer));
+    return ask(request, caller).thenCompose(answer -> {
+      // A missing key is a result too, so it must not come from another cell.
+      boolean isResult = answer.error() == null
+          || request.isAboutKeys && HoldfastException.hasCode(answer.error(), "notFound");
+      return isResult && !answer.origin().isEmpty()
+          ? confirm(answer.origin(), caller).thenApply(done -> answer)
+          : CompletableFuture.completedFuture(answer);
+    });
   }
 
   /** Sends a request that opens or closes a session, within the limit of MAX_OPENINGS. */
@@ -92,10 +95,13 @@ final class Cell {
     return openings.run(caller, () -> race(request, caller));
   }
 
-  /** Returns an error message if the ID is not that of the client's own cell, or else null. */
-  String checkId(String other) {
+  /** Returns a failure if the ID is not that of the client's own cell, or else null. */
+  Answer.Foreign checkId(String other) {
     String flaw = router.checkFamily(other);
-    return flaw != null || id == null || id.equals(other) ? flaw : Survey.twoCells(id, other);
+    if (flaw != null) {
+      return new Answer.Foreign(flaw);
+    }
+    return id == null || id.equals(other) ? null : Survey.notOwnCell(id, other);
   }
 
   /** Binds the client permanently to this cell. Fails if the endpoints also lead to another. */
@@ -107,8 +113,7 @@ final class Cell {
     }
     return caller.bound(survey).thenCompose(done -> checkId(found) == null
         ? CompletableFuture.completedFuture(null)
-        : CompletableFuture.failedFuture(
-            HoldfastException.unavailable(new IOException(checkId(found)))));
+        : CompletableFuture.failedFuture(HoldfastException.unavailable(checkId(found))));
   }
 
   private CompletableFuture<Answer> race(Request request, Scope caller) {

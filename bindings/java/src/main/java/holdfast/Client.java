@@ -212,7 +212,8 @@ public final class Client implements AutoCloseable {
    *     that confirmation, the failure is logged and counts as a loss. So does one that is caused
    *     by the code unavailable, except during a shutdown. An {@link Error} is always reported,
    *     including the one for a thread that can't be started.
-   * @throws HoldfastException if the cell rejects the campaign, or the client is closed
+   * @throws HoldfastException if the cell rejects the campaign, or the client is closed; with the
+   *     code unavailable if the cell was restored, so that the program can restart
    */
   public void lead(String name, String value, LockOptions options, LeaderWork work)
       throws HoldfastException, InterruptedException, ExecutionException {
@@ -348,6 +349,9 @@ public final class Client implements AutoCloseable {
       Scope call = timeoutMs == 0 || timeoutMs == FOR_EVER_MS ? new Scope(parent)
           : cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS), parent);
       isOver.thenRunAsync(() -> call.end(HoldfastException.closed()), Loop.MAIN);
+      if (options.isElection()) {
+        cell.router.otherCells.watch(call, true);
+      }
       return attempt(wish, options, call);
     });
     // If the library's threads can't be started, only the calling thread can report that.

@@ -7,7 +7,6 @@ import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.CompletableFuture;
 import java.util.function.Predicate;
 
 /** The requests that read keys and their events, and the decoding of the responses. */
@@ -52,20 +51,6 @@ final class KeyReads {
   /** Reads the next events, when the cell is known to have revisions above the cursor. */
   static Request backlog(String prefix, long cursor) throws HoldfastException {
     return events(prefix, cursor, Map.of(), cursor + 1);
-  }
-
-  /**
-   * Like Cell.askOwn(), but with the request's own checkCell. It also confirms the cell of the
-   * error notFound, because a missing key is a result too.
-   */
-  static CompletableFuture<Answer> ask(Cell cell, Request request, Scope caller) {
-    request.needsOrigin = true;
-    return cell.ask(request, caller).thenCompose(answer -> {
-      boolean isResult = answer.error() == null || hasCode(answer.error(), "notFound");
-      return isResult && !answer.origin().isEmpty()
-          ? cell.confirm(answer.origin(), caller).thenApply(done -> answer)
-          : CompletableFuture.completedFuture(answer);
-    });
   }
 
   static KeyValue keyIn(Answer key) {

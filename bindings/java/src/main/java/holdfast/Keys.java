@@ -98,8 +98,7 @@ public final class Keys {
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
     request.failsOnTls = true;
-    request.checkCell = cell::checkId;
     return Reads.await(call -> cell.within(Cell.OPEN_WITHIN_MS, call)
-        .run(limited -> KeyReads.ask(cell, request, limited)), clientScope);
+        .run(limited -> cell.askOwn(request, limited)), clientScope);
   }
 }

@@ -21,8 +21,7 @@ public final class KeysObserver implements AutoCloseable {
 
   KeysObserver(Cell cell, Scope clientScope, String prefix) {
     this.prefix = prefix;
-    reads = new ObserverReads(cell, clientScope, prefix,
-        (request, call) -> new OtherCellTimeout(cell, call).ask(request));
+    reads = new ObserverReads(cell, clientScope, prefix);
     mirror = new Mirror(prefix, this::read);
   }
 

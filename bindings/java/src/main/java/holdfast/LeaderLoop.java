@@ -94,7 +94,7 @@ final class LeaderLoop {
         isFinished = serveTerm(client.campaign(name, value, options), options.terms().ttlMs());
       } catch (HoldfastException error) {
         throwIfInterrupted();
-        if (!hasCode(error, retriedCodes)) {
+        if (!hasCode(error, retriedCodes) || OtherCells.isReplaced(error)) {
           throw error;
         }
         warn("the campaign failed, and will be retried: " + error.getMessage());

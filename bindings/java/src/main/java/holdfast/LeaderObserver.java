@@ -24,7 +24,7 @@ public final class LeaderObserver implements AutoCloseable {
 
   LeaderObserver(Cell cell, Scope clientScope, String name) {
     this.name = name;
-    reads = new ObserverReads(cell, clientScope, name, cell::askOwn);
+    reads = new ObserverReads(cell, clientScope, name);
   }
 
   /**
@@ -33,8 +33,9 @@ public final class LeaderObserver implements AutoCloseable {
    * unreachable, it retries without a time limit, and logs one warning after 30 s.
    *
    * @return the leader, or an empty Optional if there is none
-   * @throws HoldfastException with the code closed if the observer or its client is closed, or if
-   *     retrying can't help, for example with invalidArgument or permissionDenied
+   * @throws HoldfastException with the code closed if the observer or its client is closed; with
+   *     unavailable if only other cells have responded for 30 s, as after a restore; or if retrying
+   *     can't help, for example with invalidArgument or permissionDenied
    * @throws InterruptedException if the thread is interrupted; the observer remains usable
    */
   public Optional<Leader> next() throws HoldfastException, InterruptedException {

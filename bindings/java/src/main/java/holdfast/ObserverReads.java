@@ -3,9 +3,8 @@ package holdfast;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.function.BiFunction;
 
-/** The blocking reads and polls of one observer. They have no time limit, and end if it closes. */
+/** The blocking reads and polls of one observer. They end if it closes or its cell is replaced. */
 final class ObserverReads {
   static final long LONG_POLL_MS = 5000; // bounds the time to detect a hung node
   static final long POLL_EVERY_MS = 1000; // between short polls, and after compaction
@@ -13,16 +12,13 @@ final class ObserverReads {
   private final Cell cell;
   private final Scope clientScope;
   private final String name;
-  private final BiFunction<Request, Scope, CompletableFuture<Answer>> send;
   private final Scope scope = new Scope();
 
-  /** The name is that of the election or prefix, for warnings. `send` runs on the loop. */
-  ObserverReads(Cell cell, Scope clientScope, String name,
-      BiFunction<Request, Scope, CompletableFuture<Answer>> send) {
+  /** The name is that of the election or prefix, for warnings. */
+  ObserverReads(Cell cell, Scope clientScope, String name) {
     this.cell = cell;
     this.clientScope = clientScope;
     this.name = name;
-    this.send = send;
   }
 
   /** Counts the observer among the router's waiters, until stopWaiting(). */
@@ -60,7 +56,8 @@ final class ObserverReads {
     Future<?> warning = Loop.after(Cell.OPEN_WITHIN_MS,
         () -> cell.log.unanswered(name, Cell.OPEN_WITHIN_MS, cell.router.describeOutage()));
     call.onEnd(() -> warning.cancel(false));
-    return send.apply(request, call);
+    cell.router.otherCells.watch(call, false);
+    return cell.askOwn(request, call);
   }
 
   /** Completes with an empty Answer after this time, or as soon as the scope ends. */

@@ -22,8 +22,8 @@ final class Request {
   /** Returns an error message if a response is unusable, or else null. */
   Function<Answer, String> check = answer -> null;
 
-  /** Returns an error message if responses from this cell ID are unusable, or else null. */
-  Function<String, String> checkCell = id -> null;
+  /** Returns a failure if responses from this cell ID are unusable, or else null. */
+  Function<String, Answer.Foreign> checkCell = id -> null;
 
   /** Whether to fail at once if TLS is rejected and no address responds. */
   boolean failsOnTls;

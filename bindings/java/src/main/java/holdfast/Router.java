@@ -32,6 +32,8 @@ final class Router {
 
   final Outage outage;
 
+  final OtherCells otherCells = new OtherCells();
+
   final OutageDelay delay = new OutageDelay();
 
   /** The last attempt's error, cleared by a usable response. */
@@ -182,6 +184,7 @@ final class Router {
     hasMetOtherCell = false;
     lastFailure = null;
     outage.clear();
+    otherCells.onOwnCell();
     retries += attempt.hasMissed ? 0 : 1; // only timely responses earn a retry
     return isPreferred;
   }
@@ -208,6 +211,7 @@ final class Router {
     }
     outage.noteError(attempt.target, error);
     hint.dropIfAt(attempt.target);
+    otherCells.onFailure(error);
     if (error instanceof Answer.Foreign || mayBeOtherCell(attempt, error)) {
       pool.closeIdle(); // a load balancer may route a new connection to another node
     }

@@ -48,9 +48,25 @@ final class Survey {
     return attempt;
   }
 
-  static String twoCells(String one, String other) {
-    return "the endpoints belong to two cells, " + one + " and " + other
-        + ": stop the unwanted cell, or make a new client if the cell was replaced";
+  /** True if one cell was restored from the other, or both from a third. */
+  static boolean areCopies(String one, String other) {
+    return one.regionMatches(0, other, 0, 8);
+  }
+
+  /** Returns the failure of a client that is bound to the cell `own`, and has reached the other. */
+  static Answer.Foreign notOwnCell(String own, String other) {
+    if (!areCopies(own, other)) {
+      return new Answer.Foreign(twoCells(own, other));
+    }
+    return new Answer.Foreign("the cell was restored: this client uses cell " + own + ", but a node"
+        + " belongs to cell " + other + ", so restart the program or make a new client", true);
+  }
+
+  private static String twoCells(String one, String other) {
+    String advice = areCopies(one, other)
+        ? "the cell was restored, so list either the old nodes or the new ones"
+        : "stop the unwanted cell, or make a new client if the cell was replaced";
+    return "the endpoints belong to two cells, " + one + " and " + other + ": " + advice;
   }
 
   private CompletableFuture<List<Endpoint.Target>> askAll(Scope scope) {
