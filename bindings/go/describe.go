@@ -21,23 +21,30 @@ type Holder struct {
 }
 
 // Describe returns a lock's holders and number of waiters. These may change at any time, so only a
-// [Grant] allows a write. It returns [ErrUnavailable] if the cell doesn't respond for 30 s.
+// [Grant] allows a write. It reads and fails as [Client.Leader] does.
 func (c *Client) Describe(ctx context.Context, name string) (LockInfo, error) {
+	got, err := c.readLock(ctx, name)
+	if err != nil {
+		return LockInfo{}, err
+	}
+	info := LockInfo{Waiters: got.WaiterCount}
+	for _, h := range got.Holders {
+		info.Holders = append(info.Holders, Holder{h.Token, h.Owner.Owner, h.Owner.Reason})
+	}
+	return info, nil
+}
+
+// readLock reads a lock from the client's own cell.
+func (c *Client) readLock(ctx context.Context, name string) (got *answer, _ error) {
 	asked := lockRead(name)
-	asked.acceptsAnyCell = true
-	var info LockInfo
-	err := c.read(ctx, name, func(ctx context.Context) error {
-		got, err := c.cell.askOrGiveUp(ctx, asked)
-		if err != nil {
+	asked.needsOrigin = true
+	err := c.read(ctx, name, func(ctx context.Context) (err error) {
+		if got, err = c.cell.askOrGiveUp(ctx, asked); err != nil {
 			return err
 		}
-		info.Waiters = got.WaiterCount
-		for _, h := range got.Holders {
-			info.Holders = append(info.Holders, Holder{h.Token, h.Owner.Owner, h.Owner.Reason})
-		}
-		return nil
+		return c.cell.confirmOrigin(ctx, got)
 	})
-	return info, err
+	return got, err
 }
 
 // read runs a call that needs no session. Close cancels the call, which then returns ErrClosed.

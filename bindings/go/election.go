@@ -68,20 +68,11 @@ func (c *Client) Campaign(ctx context.Context, name, value string, opts ...Optio
 // Leader opens no session, and reads only from the client's own cell. It returns [ErrUnavailable]
 // if that cell doesn't respond for 30 s, or if a new client's endpoints lead to two cells.
 func (c *Client) Leader(ctx context.Context, name string) (*Leader, error) {
-	asked := lockRead(name)
-	asked.needsOrigin = true
-	var leader *Leader
-	err := c.read(ctx, name, func(ctx context.Context) error {
-		got, err := c.cell.askOrGiveUp(ctx, asked)
-		if err == nil {
-			err = c.cell.confirmOrigin(ctx, got)
-		}
-		if err == nil {
-			leader = got.leader()
-		}
-		return err
-	})
-	return leader, err
+	got, err := c.readLock(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return got.leader(), nil
 }
 
 func (a *answer) leader() *Leader {

@@ -28,18 +28,26 @@ const holderOf = ({ token, owner: { host, pid, program, user, name = "", reason 
   ({ token: BigInt(token), owner: { host, pid, program, user, name }, reason });
 
 /**
+ * Reads a lock from the client's own cell.
+ * @param {import("./cell.js").Cell} cell
+ * @param {string} name
+ * @param {import("./abort.js").Parent[]} signals
+ */
+function readLock(cell, name, signals) {
+  const request = lockRequest(name);
+  return scoped(signals, (signal) => cell.read(request, signal), cell.within(OPEN_WITHIN_MS));
+}
+
+/**
  * @param {import("./cell.js").Cell} cell
  * @param {string} name
  * @param {import("./abort.js").Parent[]} signals
  * @returns {Promise<import("../index").LockInfo>}
  */
 async function describe(cell, name, signals) {
-  const request = { ...lockRequest(name), takesAnyCell: true };
-  const found =
-    await scoped(signals, (signal) => cell.ask(request, signal), cell.within(OPEN_WITHIN_MS));
-  const { error, holders = [], waiterCount = 0 } = found;
+  const { error, holders = [], waiterCount = 0 } = await readLock(cell, name, signals);
   if (error) throw error;
   return { holders: holders.map(holderOf), waiters: waiterCount };
 }
 
-module.exports = { describe, holderOf, lockRequest };
+module.exports = { describe, holderOf, lockRequest, readLock };

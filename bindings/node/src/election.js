@@ -2,10 +2,9 @@
 "use strict";
 
 const { Buffer } = require("node:buffer");
-const { scoped, sleep } = require("./abort.js");
-const { OPEN_WITHIN_MS } = require("./cell.js");
+const { sleep } = require("./abort.js");
 const { now } = require("./clock.js");
-const { holderOf, lockRequest } = require("./describe.js");
+const { holderOf, lockRequest, readLock } = require("./describe.js");
 const { hasCode } = require("./errors.js");
 const { LONGEST_PAUSE_MS, ObserverReads, checkPage, makeObserver } = require("./observer.js");
 const { readSignal } = require("./options.js");
@@ -34,9 +33,7 @@ function leaderOf({ error, kind, holders = [], value, valueBase64 }) {
  * @param {import("./abort.js").Parent[]} signals
  */
 async function leader(cell, name, signals) {
-  const request = lockRequest(name);
-  return leaderOf(
-    await scoped(signals, (signal) => cell.read(request, signal), cell.within(OPEN_WITHIN_MS)));
+  return leaderOf(await readLock(cell, name, signals));
 }
 
 /**

@@ -161,5 +161,18 @@ def test_a_holder_leaves_a_connection_to_a_stray_that_refuses_its_host(
     grant.release().ok()
 
 
-def test_describe_of_a_package_stays_unchecked(start, stray, item, name):
-    assert start(f"{stray.endpoints},{item}").call("describe", name=name).ok() == "0"
+@pytest.mark.parametrize("names_cell", [True, False], ids=["header", "no header"])
+def test_describe_reads_only_from_the_own_cell(start, cell, stray, item, name, stack, names_cell):
+    other, own = (stack.enter_context(Gateway(each.endpoints, names_cell))
+                  for each in (stray, cell))
+    bound = start(own.address)
+    holder = f"0 {bound.hold(name, ttl=600_000).token},"
+    pinned = start(f"{other.address},{own.address},{item}")
+    assert pinned.call("describe", name=name).ok().startswith(holder)
+    undecided = start(f"{other.address},{own.address}")
+    assert "two cells" in undecided.call("describe", name=name).reply().text
+
+    own.rule = lambda _, forward: forward(stray.endpoints)
+    call, seen = bound.call("describe", name=name), len(own.requests_to("lock"))
+    wait_for(lambda: call.is_over or len(own.requests_to("lock")) > seen + 2, "it retries", 60)
+    assert not call.is_over

@@ -181,10 +181,11 @@ public final class Client implements AutoCloseable {
     return new DistributedLock(this, cell.log, name, options, new LocalLocks());
   }
 
-  /** Returns the lock's holders and number of waiters. Waits up to 30 s, without a session. */
+  /**
+   * Returns the lock's holders and number of waiters. It reads as {@link #leader} does.
+   */
   public LockInfo describe(String name) throws HoldfastException, InterruptedException {
-    Request request = Reads.lock(name);
-    return LockInfo.of(read(call -> cell.ask(request, call)));
+    return LockInfo.of(readLock(name));
   }
 
   /**
@@ -243,8 +244,7 @@ public final class Client implements AutoCloseable {
    * session, reads only from the client's own cell, and waits up to 30 s for a response.
    */
   public Optional<Leader> leader(String name) throws HoldfastException, InterruptedException {
-    Request request = Reads.lock(name);
-    return Leader.of(read(call -> cell.askOwn(request, call)));
+    return Leader.of(readLock(name));
   }
 
   /** Returns an observer of the election. It sends nothing until you call its next(). */
@@ -309,9 +309,10 @@ public final class Client implements AutoCloseable {
     return Math.max(0, Math.min(TimeUnit.MILLISECONDS.convert(timeout), FOR_EVER_MS));
   }
 
-  private Answer read(Function<Scope, CompletableFuture<Answer>> request)
-      throws HoldfastException, InterruptedException {
-    return Reads.await(call -> cell.within(Cell.OPEN_WITHIN_MS, call).run(request), scope);
+  private Answer readLock(String name) throws HoldfastException, InterruptedException {
+    Request request = Reads.lock(name);
+    return Reads.await(call -> cell.within(Cell.OPEN_WITHIN_MS, call)
+        .run(limited -> cell.askOwn(request, limited)), scope);
   }
 
   private Optional<Grant> await(String name, LockOptions options, long timeoutMs)
