@@ -34,15 +34,22 @@ func (g *Grant) Keys() *Keys { return &Keys{client: g.client, grant: g} }
 // Get returns the key, or nil if it doesn't exist.
 func (k *Keys) Get(ctx context.Context, key string) (*KeyValue, error) {
 	var found *KeyValue
-	err := k.read(ctx, key, func(ctx context.Context) (err error) {
-		found, err = getKey(ctx, k.askOrGiveUp, key)
+	err := k.read(ctx, key, func(ctx context.Context) error {
+		got, err := k.askOrGiveUp(ctx, keysRead("/v1/key?name="+url.QueryEscape(key),
+			func(got *keysAnswer) bool { return got.Key == key }))
+		if err == nil {
+			found = &KeyValue{key, string(got.keys.Value), got.keys.Revision}
+		} else if hasCode(err, "notFound") {
+			return nil
+		}
 		return err
 	})
 	return found, err
 }
 
 // List returns the keys whose names begin with prefix, as they were at one moment, sorted by name.
-// It returns an [Error] if the prefix is invalid, or if the caller may not read it.
+// It omits those that the caller may not read. It returns an [Error] if no name can have the
+// prefix, or if the caller may read none under it.
 func (k *Keys) List(ctx context.Context, prefix string) ([]KeyValue, error) {
 	m := &mirror{prefix: prefix, ask: k.askOrGiveUp}
 	if err := k.read(ctx, prefix, m.load); err != nil {
@@ -102,16 +109,4 @@ func (k *Keys) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
 		return nil, got.Error
 	}
 	return got, nil
-}
-
-func getKey(ctx context.Context, ask asker, key string) (*KeyValue, error) {
-	got, err := ask(ctx, keysRead("/v1/key?name="+url.QueryEscape(key),
-		func(got *keysAnswer) bool { return got.Key == key }))
-	if hasCode(err, "notFound") {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &KeyValue{key, string(got.keys.Value), got.keys.Revision}, nil
 }

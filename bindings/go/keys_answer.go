@@ -10,13 +10,14 @@ import (
 // Its fields hide those of answer that have the same name but another type.
 type keysAnswer struct {
 	*answer
-	Key       string
-	Value     keyBytes
-	Revision  uint64 `json:",string"`
-	Upto      uint64 `json:",string"`
-	Items     []pageItem
-	Succeeded bool
-	Results   []putResult
+	Key          string
+	Value        keyBytes
+	Revision     uint64 `json:",string"`
+	Upto         uint64 `json:",string"`
+	RulesVersion string
+	Items        []pageItem
+	Succeeded    bool
+	Results      []putResult
 }
 
 // pageItem is a key or an event.

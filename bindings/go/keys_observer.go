@@ -23,7 +23,7 @@ type keysObserver struct {
 	onChange func([]KeyValue) error
 
 	hasReported bool
-	last        fingerprint
+	last        []KeyValue
 }
 
 func (o *keysObserver) run(ctx context.Context) error {
@@ -41,29 +41,24 @@ func (o *keysObserver) run(ctx context.Context) error {
 
 // report calls onChange if the keys differ from those last reported.
 func (o *keysObserver) report(keys []KeyValue) error {
-	state := fingerprintOf(keys)
-	if o.hasReported && state == o.last {
+	if o.hasReported && areSame(keys, o.last) {
 		return nil
 	}
-	o.hasReported, o.last = true, state
+	o.hasReported, o.last = true, keys
 	return o.onChange(append([]KeyValue{}, keys...))
 }
 
-// fingerprint tells the states of a prefix apart. A later state that differs either has a key with
-// a newer revision, or has only lost keys.
-type fingerprint struct {
-	count          int
-	newestRevision uint64
-}
-
-func fingerprintOf(keys []KeyValue) fingerprint {
-	state := fingerprint{count: len(keys)}
+// areSame compares only revisions, because a revision identifies one put of one key.
+func areSame(keys, others []KeyValue) bool {
+	if len(keys) != len(others) {
+		return false
+	}
 	for i := range keys {
-		if keys[i].Revision > state.newestRevision {
-			state.newestRevision = keys[i].Revision
+		if keys[i].Revision != others[i].Revision {
+			return false
 		}
 	}
-	return state
+	return true
 }
 
 func (o *keysObserver) ask(ctx context.Context, r request) (*answer, error) {

@@ -2,15 +2,20 @@ package holdfast
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"sort"
-	"strings"
 	"time"
 )
 
 // What a key or an event costs in a page, beyond its name and value.
 const itemBytes = 100
+
+var errRulesChanged = errors.New("the access rules have changed")
+
+// isOutdated reports whether a mirror must list again, because events can't bring it up to date.
+func isOutdated(err error) bool { return err == errRulesChanged || hasCode(err, "compacted") }
 
 // mirror is a copy of the keys under a prefix.
 //
@@ -20,15 +25,17 @@ const itemBytes = 100
 type mirror struct {
 	prefix string
 	ask    asker
-	keys   []KeyValue // sorted by name
+	keys   []KeyValue // sorted by name; a change replaces the slice
 	cursor uint64     // keys reflects all events up to this revision
+
+	rulesVersion string // of the pages since the listing began; empty if that is unknown
 }
 
-// load replaces the copy. It starts over if the events that it needs have been compacted.
+// load replaces the copy. It starts over if the copy becomes outdated meanwhile.
 func (m *mirror) load(ctx context.Context) error {
 	for {
 		began := now()
-		if err := m.loadOnce(ctx); !hasCode(err, "compacted") {
+		if err := m.loadOnce(ctx); !isOutdated(err) {
 			return err
 		}
 		sleep(ctx, began+attemptTimeout(defaultTTL)-now())
@@ -38,10 +45,7 @@ func (m *mirror) load(ctx context.Context) error {
 // loadOnce lists the keys. The pages show different moments, so it then replays the events from the
 // first page's revision to the last one's.
 func (m *mirror) loadOnce(ctx context.Context) error {
-	if err := m.checkPrefix(ctx); err != nil {
-		return err
-	}
-	m.keys = []KeyValue{}
+	m.keys, m.rulesVersion = []KeyValue{}, ""
 	for after := ""; ; {
 		page, err := m.page(ctx, m.keysAfter(after))
 		if err != nil {
@@ -63,7 +67,7 @@ func (m *mirror) loadOnce(ctx context.Context) error {
 func (m *mirror) follow(ctx context.Context, wait time.Duration) error {
 	began := now()
 	err := m.followEvents(ctx, wait)
-	if !hasCode(err, "compacted") {
+	if !isOutdated(err) {
 		return err
 	}
 	sleep(ctx, began+attemptTimeout(defaultTTL)-now())
@@ -87,9 +91,6 @@ func (m *mirror) followEvents(ctx context.Context, wait time.Duration) error {
 		return m.catchUp(ctx, page)
 	}
 	m.applyUpTo(page, page.Upto)
-	if len(page.Items) == 0 {
-		return m.checkPrefix(ctx)
-	}
 	return nil
 }
 
@@ -107,7 +108,7 @@ func (m *mirror) catchUp(ctx context.Context, page *keysAnswer) error {
 	}
 	for {
 		if m.applyUpTo(page, newest.Revision); m.cursor >= newest.Revision {
-			return m.checkPrefix(ctx)
+			return nil
 		}
 		for _, event := range page.Items {
 			budget -= itemBytes + len(event.Name) + len(event.Value) + len(event.ValueBase64)
@@ -121,8 +122,7 @@ func (m *mirror) catchUp(ctx context.Context, page *keysAnswer) error {
 	}
 }
 
-// replay applies the events up to exactly this revision. It then checks the prefix, because the
-// pages would have hidden keys and events if the caller had lost its right in the meantime.
+// replay applies the events up to exactly this revision.
 func (m *mirror) replay(ctx context.Context, revision uint64) error {
 	for m.cursor < revision {
 		page, err := m.page(ctx, m.eventsUpTo(m.cursor+1))
@@ -131,18 +131,7 @@ func (m *mirror) replay(ctx context.Context, revision uint64) error {
 		}
 		m.applyUpTo(page, revision)
 	}
-	return m.checkPrefix(ctx)
-}
-
-// checkPrefix fails if the prefix is invalid, or if the caller may not read it. Listings and polls
-// would just be empty.
-func (m *mirror) checkPrefix(ctx context.Context) error {
-	name := m.prefix
-	if name == "" || strings.HasSuffix(name, "/") {
-		name += "*" // a key's name can't be empty, or end in a slash
-	}
-	_, err := getKey(ctx, m.ask, name)
-	return err
+	return nil
 }
 
 // applyUpTo applies a page's events, except those after the revision, and advances the cursor.
@@ -199,11 +188,18 @@ func (m *mirror) eventsUpTo(least uint64) request {
 
 func hasItems(page *keysAnswer) bool { return page.Items != nil }
 
+// page fails if the access rules have changed, since they decide which keys and events it shows.
 func (m *mirror) page(ctx context.Context, r request) (*keysAnswer, error) {
 	r.cancelsAttempts = true // another copy of this page would slow down the next one
 	got, err := m.ask(ctx, r)
 	if err != nil {
 		return nil, err
+	}
+	// A node of release 0.9.0 sends no version, and may serve some of the pages during an upgrade.
+	if version := got.keys.RulesVersion; m.rulesVersion == "" {
+		m.rulesVersion = version
+	} else if version != "" && version != m.rulesVersion {
+		return nil, errRulesChanged
 	}
 	return got.keys, nil
 }

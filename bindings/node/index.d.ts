@@ -257,7 +257,8 @@ export interface Keys {
   get(key: string, options?: ReadOptions): Promise<KeyValue | null>;
   /**
    * Reads the keys whose names begin with `prefix`, as they were at one moment, sorted by the UTF-8
-   * bytes of their names. Rejects if the prefix is invalid, or the caller may not read it.
+   * bytes of their names. It omits those that the caller may not read. Rejects if no name can have
+   * the prefix, or if the caller may read none under it.
    */
   list(prefix: string, options?: ReadOptions): Promise<KeyValue[]>;
   /**

@@ -73,6 +73,14 @@ function isBefore(name, other) {
 const sizeOf = (items) => items.reduce((sum, { key, name, value, valueBase64 }) =>
   sum + ITEM_BYTES + String(key ?? name).length + String(valueBase64 ?? value ?? "").length, 0);
 
+class RulesChanged extends Error {}
+
+/**
+ * Returns true if a mirror must list again, because events can't bring it up to date.
+ * @param {unknown} error
+ */
+const isOutdated = (error) => error instanceof RulesChanged || hasCode(error, "compacted");
+
 /**
  * Each operation of a transaction has its own revision, and a page of events can end between two of
  * them. The copy is therefore consistent only at a revision that a node has reported as its newest.
@@ -92,17 +100,19 @@ class Mirror {
     this._signals = signals;
     /** `keys` reflects all events up to this revision. */
     this._cursor = 0n;
+    /** @type {string | undefined} of the pages since the listing began */
+    this._rulesVersion = undefined;
   }
 
   /** Replaces the copy. */
   async load() {
-    for (let compactions = 0; ; compactions++) {
+    for (let restarts = 0; ; restarts++) {
       try {
         return await this._list();
       } catch (error) {
-        if (!hasCode(error, "compacted")) throw error;
+        if (!isOutdated(error)) throw error;
       }
-      await sleep(pauseMs(compactions, LONGEST_PAUSE_MS), this._signals);
+      await sleep(pauseMs(restarts, LONGEST_PAUSE_MS), this._signals);
     }
   }
 
@@ -115,7 +125,7 @@ class Mirror {
     try {
       return await this._poll(waitMs);
     } catch (error) {
-      if (!hasCode(error, "compacted")) throw error;
+      if (!isOutdated(error)) throw error;
     }
     await this.load();
     return false;
@@ -123,7 +133,7 @@ class Mirror {
 
   /** The pages show different moments, so it replays the events between the first and the last. */
   async _list() {
-    await this._checkPrefix();
+    this._rulesVersion = undefined;
     let page = await this._listKeys("");
     [this.keys, this._cursor] = [[], page.revision];
     for (;;) {
@@ -195,12 +205,6 @@ class Mirror {
     return low;
   }
 
-  /** Fails if the prefix is invalid or unreadable. Listings and polls would just be empty. */
-  async _checkPrefix() {
-    const prefix = this._prefix;
-    await getKey(this._read, prefix === "" || prefix.endsWith("/") ? `${prefix}*` : prefix);
-  }
-
   /** @param {string} query */
   _listKeys(query) {
     return this._page("keys", query, "revision", this._cursor);
@@ -215,6 +219,7 @@ class Mirror {
   }
 
   /**
+   * Fails if the access rules have changed, since they decide which keys and events a page shows.
    * @param {string} route
    * @param {string} query
    * @param {"revision" | "upto"} field has the page's revision
@@ -223,10 +228,12 @@ class Mirror {
    */
   async _page(route, query, field, least, waitMs) {
     const path = `/v1/${route}?prefix=${encodeURIComponent(this._prefix)}${query}`;
-    const { error, items = [], more, [field]: revision = "" } =
+    const { error, items = [], more, rulesVersion, [field]: revision = "" } =
       await this._read({ path, waitMs, check: checkPage(field, least) });
     if (error) throw error;
-    if (items.length === 0) await this._checkPrefix(); // the caller may have lost its right
+    // A node of release 0.9.0 sends no version, and may serve some of the pages during an upgrade.
+    this._rulesVersion = this._rulesVersion ?? rulesVersion;
+    if (rulesVersion && rulesVersion !== this._rulesVersion) throw new RulesChanged();
     return { items, more, revision: BigInt(revision) };
   }
 }

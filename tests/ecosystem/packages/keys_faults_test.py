@@ -12,7 +12,7 @@ from cell_fixtures import cell_fixture
 from gateway import Delay, Gateway
 from http_api import Api
 from key_store import KeyStore
-from keys_driver import MAX_WRITES, SHORT_TTL_MS, Key, KeysObservation, revisions_of
+from keys_driver import MAX_WRITES, SHORT_TTL_MS, Key, KeysObservation, keys_in, revisions_of
 from secured import SecuredCell, variables
 
 cell = cell_fixture(nodes=3, args=["--election", "1s"])
@@ -207,7 +207,7 @@ def check_denials(client):
              grant.publish("config/a", b""), client.commit({"jobs/a": b"", "config/a": b""}),
              client.commit({"jobs/a": b""}, revisions={"secret/a": 0}),
              client.register("config/worker", "")]
-    for prefix in "secret/", "secret/a", "empty/", "", "job":
+    for prefix in "secret/", "secret/a", "empty/", "jobs2":
         calls += [client.on_key("list", prefix), client.observe(prefix)]
     assert [call.reply().kind for call in calls] == ["permissionDenied"] * len(calls), client
     grant.delete("jobs/missing").ok()
@@ -222,7 +222,7 @@ def test_a_missing_or_revoked_right_is_an_error_under_mtls(connect_all, secured,
     clients = connect_all(endpoints, variables(ca.client("app")))
     for client in clients:
         check_denials(client)
-        assert client.list("config/") == client.list("config/a") == state
+        assert client.list("config/") == client.list("config/a") == client.list("") == state
     assert jobs.list() == [] and config.list() == state
 
     observations = [client.observe("config/") for client in clients]
@@ -249,20 +249,74 @@ def test_a_missing_or_revoked_right_is_an_error_under_mtls(connect_all, secured,
     assert jobs.value("jobs/checkpoint") == b"allowed"
 
 
-def test_a_right_that_is_revoked_during_a_listing_hides_no_keys(connect, secured, ca, stack):
-    """The node omits the keys from its page, although an earlier check has found the right."""
-    state = KeyStore(secured, "config/").fill([f"config/{n}" for n in range(4)])
+@pytest.fixture(name="app_gateway")
+def fixture_app_gateway(secured, ca, stack):
+    """It gives plaintext clients the identity `app`."""
     node = Api(secured.nodes[secured.follower()].address, ca.client("app"))
-    gateway = stack.enter_context(Gateway(node.address, True, tls=(None, node.context)))
+    return stack.enter_context(Gateway(node.address, True, tls=(None, node.context)))
+
+
+def delay_page(gateway, stack, after):
+    delay = Delay()
+    stack.callback(delay.open)
+    gateway.intercept("keys", lambda request, forward: (
+        delay(request, forward) if request.query.get("after", "") == after else forward()))
+    return delay
+
+
+def test_an_observer_follows_the_rules_on_parts_of_its_prefix(connect_all, secured, app_gateway):
+    config = KeyStore(secured, "config/")
+    eu, us, newest = config.fill(["config/eu/1", "config/us/1", "config/z"])
+    secured.change("acl", "set", "app", "config/us/", "none")
+    clients = connect_all(app_gateway.address)
+    observations = [client.observe("config/", step=1) for client in clients]
+
+    def expect(*state):
+        for observation in observations:
+            observation.step()
+        assert [each.next() for each in observations] == [list(state)] * len(clients)
+    assert [each.next() for each in observations] == [[eu, newest]] * len(clients)
+    secured.change("acl", "set", "app", "config/eu/", "none")
+    secured.change("acl", "rm", "app", "config/us/")
+    expect(us, newest)  # as many keys as before, and the same newest revision
+
+    for observation in observations:
+        observation.step()
+    secured.change("acl", "rm", "app", "config/eu/")  # they may be polling
+    assert [each.next() for each in observations] == [[eu, us, newest]] * len(clients)
+
+    secured.change("acl", "set", "app", "unrelated/", "read")
+    secured.change("acl", "set", "app", "config/us/", "none")
+    config.commit(delete=[us.name])
+    secured.change("acl", "rm", "app", "config/us/")
+    expect(eu, newest)
+
+
+def test_a_listing_shows_the_keys_of_one_set_of_rules(connect, secured, app_gateway, stack):
+    state = KeyStore(secured, "config/").fill(["config/a/1", "config/b", "config/c", "config/d"])
+    app_gateway.page_limits, client = {"keys": 2}, connect(app_gateway.address)
+    for verb, right in itertools.product(["list", "observe"], ["none", "read"]):
+        delay = delay_page(app_gateway, stack, "config/b" if right == "none" else "config/c")
+        call = KeysObservation(client, client.on_key(verb, "config/").id)
+        delay.wait()
+        secured.change("acl", "set", "app", "config/a/", right)
+        delay.open()
+        listed = keys_in(call.ok()) if verb == "list" else call.next()
+        assert listed == state[right == "none":], (verb, right)
+        call.cancel()
+        call.reply()
+
+
+def test_a_right_that_is_revoked_during_a_listing_hides_no_keys(connect, secured, app_gateway,
+                                                                stack):
+    state = KeyStore(secured, "config/").fill([f"config/{n}" for n in range(4)])
+    gateway = app_gateway
     gateway.page_limits, client = {"keys": 2}, connect(gateway.address)
     for verb, after in itertools.product(["list", "observe"], ["", "config/1"]):
         secured.change("acl", "set", "app", "config/", "read")
         gateway.pass_all()
         assert client.list("config/") == state
-        delay = Delay()
-        stack.callback(delay.open)
-        gateway.intercept("keys", lambda request, forward, after=after, delay=delay: (
-            delay(request, forward) if request.query.get("after", "") == after else forward()))
+        delay = delay_page(gateway, stack, after)
         call = KeysObservation(client, client.on_key(verb, "config/").id)
         delay.wait()
         secured.change("acl", "set", "app", "config/", "none")

@@ -210,6 +210,23 @@ def test_an_observer_polls_instead_of_listing_again(client, gateway, store, pref
     assert observation.reply().kind == "closed"
 
 
+@pytest.mark.parametrize("route", ["keys", "events"])
+def test_a_page_without_a_rules_version_causes_no_listing(client, gateway, store, prefix, route):
+    """During an upgrade, an old node may serve only the keys, or only the events."""
+    def rule(_, forward):
+        status, body = forward()
+        page = json.loads(body)
+        page.pop("rulesVersion", None)
+        return status, json.dumps(page).encode()
+    gateway.intercept(route, rule)
+    store.commit({prefix + "a": b""})
+    observation = client.observe(prefix)
+    for n in range(3):
+        store.expect_latest(observation)
+        store.commit({prefix + "a": b"%d" % n})
+    assert len(listings(gateway)) == 1 and not gateway.requests_to("key")
+
+
 def test_an_empty_response_of_a_proxy_is_not_an_empty_result(client, gateway, store, prefix):
     state = store.commit({prefix + "a": b"a"})
     for route, read in (("key", lambda: [client.get(prefix + "a")]),
@@ -237,7 +254,7 @@ def test_a_response_of_another_cell_is_ignored(client, gateway, stray, store, pr
         assert read() == state
     strays[:] = [stray.endpoints] * 2
     observation = client.observe(prefix)
-    wait_for(lambda: not strays, "the other cell has responded", 60)
+    wait_for(lambda: not strays or route == "key", "the other cell has responded", 60)
     store.commit({key: b"changed"})
     store.expect_latest(observation)
     store.moment_of(observation.next(), earliest=1)

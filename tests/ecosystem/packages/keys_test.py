@@ -18,6 +18,7 @@ from keys_driver import Key, revisions_of
 sys.path.insert(0, str(ROOT / "tests/ecosystem/releases"))
 import released  # noqa: E402
 
+CURRENT = "daemon/holdfastd"
 MAX_VALUE_BYTES, MAX_TXN_BYTES = 64 * 1024, 512 * 1024
 # Two of them decode to the same string, and some decoders drop a byte order mark.
 VALUES = [b"", b"\xff", b"\xfe", bytes(range(256)), '\ufeff\0<é😀>"\\'.encode(),
@@ -27,7 +28,7 @@ VALUES = [b"", b"\xff", b"\xfe", bytes(range(256)), '\ufeff\0<é😀>"\\'.encode
 @pytest.fixture(scope="module", name="daemon", params=["current", "previous"])
 def fixture_daemon(request):
     if request.param == "current":
-        return "daemon/holdfastd"
+        return CURRENT
     if not IS_LONG:
         pytest.skip("only with ./dev test --long")
     return released.build_of(released.PREVIOUS) / "daemon/holdfastd"
@@ -92,11 +93,12 @@ def test_a_prefix_matches_the_start_of_a_name(client, store, prefix):
     assert client.list(longest) == [last] and client.list(prefix) == [one, ten, two, last]
 
 
-def test_an_invalid_name_or_prefix_is_an_error(client, store, prefix):
+def test_an_invalid_name_or_prefix_is_an_error(client, store, prefix, daemon):
     for name in "/app/", "/", prefix + "/a", prefix + "a\nb", prefix + "n" * 512:
-        calls = [client.on_key("list", name), client.observe(name), client.on_key("get", name),
-                 client.put(name, b""), client.delete(name),
+        calls = [client.on_key("get", name), client.put(name, b""), client.delete(name),
                  client.commit({prefix + "a": b""}, revisions={name: 0})]
+        if daemon == CURRENT:  # the previous release's nodes return an empty page
+            calls += [client.on_key("list", name), client.observe(name)]
         assert [call.reply().kind for call in calls] == ["invalidArgument"] * len(calls), name
     for call in client.on_key("get", ""), client.put("", b""), client.put(prefix, b""):
         assert call.reply().kind == "invalidArgument"
@@ -288,6 +290,18 @@ def test_a_grant_forgets_a_published_key_once_it_has_deleted_it(client, store, p
     grant.commit(dict.fromkeys([deleted, committed, kept], b"again")).ok()
     grant.release().ok()
     assert [key.name for key in store.list()] == [deleted, committed]
+
+
+def test_a_plain_put_does_not_make_a_published_key_permanent(client, store, prefix, daemon):
+    if daemon != CURRENT:
+        pytest.skip("needs feature level 7")
+    key, grant, other = prefix + "key", client.hold(prefix + "lock"), client.hold(prefix + "other")
+    grant.publish(key, b"own").ok()
+    for writer in client, other:
+        assert writer.put(key, b"plain").reply().kind == "invalidArgument"
+    assert store.value(key) == b"own" and other.held()
+    grant.release().ok()
+    assert store.get(key) is None
 
 
 def test_a_published_key_ends_with_a_lost_grant_or_a_closed_client(client, store, prefix):

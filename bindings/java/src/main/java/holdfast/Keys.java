@@ -36,9 +36,11 @@ public final class Keys {
 
   /**
    * Returns an unmodifiable list of the keys whose names begin with the prefix, as they were at one
-   * moment. They are sorted by the UTF-8 bytes of their names.
+   * moment. They are sorted by the UTF-8 bytes of their names. It omits those that the caller may
+   * not read.
    *
-   * @throws HoldfastException also if the prefix is invalid, or the caller may not read it
+   * @throws HoldfastException also if no name can have the prefix, or if the caller may read none
+   *     under it
    */
   public List<KeyValue> list(String prefix) throws HoldfastException, InterruptedException {
     var mirror = new Mirror(Objects.requireNonNull(prefix, "prefix"), this::read);
@@ -47,7 +49,7 @@ public final class Keys {
         mirror.load();
         return mirror.keys();
       } catch (HoldfastException error) {
-        if (!HoldfastException.hasCode(error, "compacted")) {
+        if (!Mirror.isOutdated(error)) {
           throw error;
         }
         Thread.sleep(Pace.jitter(Pace.attemptTimeoutMs(LockOptions.USUAL_TTL_MS)));

@@ -71,8 +71,8 @@ public final class KeysObserver implements AutoCloseable {
         poll();
       }
     } catch (HoldfastException error) {
-      mustLoad = true; // also after a lost right, which may have hidden events
-      if (!HoldfastException.hasCode(error, "compacted")) {
+      mustLoad = true;
+      if (!Mirror.isOutdated(error)) {
         throw error;
       }
       reads.sleep(Pace.jitter(ObserverReads.POLL_EVERY_MS));
@@ -84,8 +84,8 @@ public final class KeysObserver implements AutoCloseable {
     long cursor = mirror.cursor();
     Answer page = reads.poll(KeyReads.poll(prefix, cursor, ObserverReads.LONG_POLL_MS),
         KeyReads.poll(prefix, cursor, 0));
+    mirror.checkRules(page);
     if (page.list("items").isEmpty()) {
-      mirror.checkPrefix();
       // Don't spin if a proxy responds without waiting.
       reads.sleep(page.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
     }

@@ -14,15 +14,22 @@ import java.util.TreeMap;
 final class Mirror {
   // What a key or an event costs in a page, beyond its name and value.
   private static final int ITEM_BYTES = 100;
+  private static final String RULES_CHANGED = "rulesChanged"; // callers never see this code
 
   private final String prefix;
   private final KeyReads.Reader reader;
   private final SortedMap<String, KeyValue> keys = new TreeMap<>(Mirror::compareAsUtf8);
   private long cursor; // the keys reflect all events up to this revision
+  private String rulesVersion = ""; // of the pages since the listing began; empty if unknown
 
   Mirror(String prefix, KeyReads.Reader reader) {
     this.prefix = prefix;
     this.reader = reader;
+  }
+
+  /** True if the mirror must be loaded again, because events can't bring it up to date. */
+  static boolean isOutdated(HoldfastException error) {
+    return HoldfastException.hasCode(error, "compacted", RULES_CHANGED);
   }
 
   /** Returns an unmodifiable snapshot, sorted by name. */
@@ -39,16 +46,19 @@ final class Mirror {
    * first and the last.
    */
   void load() throws HoldfastException, InterruptedException {
-    checkPrefix();
+    rulesVersion = "";
     keys.clear();
-    Answer page = reader.read(KeyReads.page(prefix, ""));
+    Answer page = read(KeyReads.page(prefix, ""));
     cursor = page.revision("revision");
     String last = add(page);
     while (page.flag("more")) {
-      page = reader.read(KeyReads.page(prefix, last));
+      page = read(KeyReads.page(prefix, last));
       last = add(page);
     }
-    replayUpTo(page.revision("revision"));
+    long newest = page.revision("revision");
+    while (cursor < newest) {
+      apply(read(KeyReads.backlog(prefix, cursor)), newest);
+    }
   }
 
   /**
@@ -58,12 +68,11 @@ final class Mirror {
    */
   boolean catchUp(Answer first) throws HoldfastException, InterruptedException {
     // Stop at a fixed revision, because under constant writes there may always be more events.
-    long newest = reader.read(KeyReads.newest(prefix)).revision("revision");
+    long newest = read(KeyReads.newest(prefix)).revision("revision");
     long budget = keys.values().stream().mapToLong(key -> ITEM_BYTES + key.size()).sum();
-    for (Answer page = first; ; page = reader.read(KeyReads.backlog(prefix, cursor))) {
+    for (Answer page = first; ; page = read(KeyReads.backlog(prefix, cursor))) {
       apply(page, newest);
       if (cursor >= newest) {
-        checkPrefix();
         return true;
       }
       for (Answer event : page.objects("items")) {
@@ -76,12 +85,15 @@ final class Mirror {
     }
   }
 
-  /**
-   * Fails for an invalid prefix, and for one that the caller may not read. Listings and polls would
-   * just be empty.
-   */
-  void checkPrefix() throws HoldfastException, InterruptedException {
-    KeyReads.get(reader, prefix.isEmpty() || prefix.endsWith("/") ? prefix + "*" : prefix);
+  /** Fails if the access rules have changed, since they decide what a page shows. */
+  void checkRules(Answer page) throws HoldfastException {
+    // A node of release 0.9.0 sends no version, and may serve some of the pages during an upgrade.
+    String version = page.text("rulesVersion");
+    if (rulesVersion.isEmpty()) {
+      rulesVersion = version;
+    } else if (!version.isEmpty() && !version.equals(rulesVersion)) {
+      throw new HoldfastException(RULES_CHANGED, "the access rules have changed", null);
+    }
   }
 
   /** Applies a page's events up to the revision. Locks have events under the same prefix. */
@@ -99,12 +111,10 @@ final class Mirror {
     cursor = Math.min(page.revision("upto"), revision);
   }
 
-  /** Also checks the prefix, because a lost right would have hidden keys and events. */
-  private void replayUpTo(long revision) throws HoldfastException, InterruptedException {
-    while (cursor < revision) {
-      apply(reader.read(KeyReads.backlog(prefix, cursor)), revision);
-    }
-    checkPrefix();
+  private Answer read(Request request) throws HoldfastException, InterruptedException {
+    Answer page = reader.read(request);
+    checkRules(page);
+    return page;
   }
 
   /** Adds a page of keys, and returns the last one's name. */
