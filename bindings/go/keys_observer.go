@@ -23,7 +23,7 @@ type keysObserver struct {
 	onChange func([]KeyValue) error
 
 	hasReported bool
-	last        []KeyValue
+	last        []uint64 // the revisions of the reported keys
 }
 
 func (o *keysObserver) run(ctx context.Context) error {
@@ -44,17 +44,20 @@ func (o *keysObserver) report(keys []KeyValue) error {
 	if o.hasReported && areSame(keys, o.last) {
 		return nil
 	}
-	o.hasReported, o.last = true, keys
+	o.hasReported, o.last = true, o.last[:0]
+	for i := range keys {
+		o.last = append(o.last, keys[i].Revision)
+	}
 	return o.onChange(append([]KeyValue{}, keys...))
 }
 
 // areSame compares only revisions, because a revision identifies one put of one key.
-func areSame(keys, others []KeyValue) bool {
-	if len(keys) != len(others) {
+func areSame(keys []KeyValue, revisions []uint64) bool {
+	if len(keys) != len(revisions) {
 		return false
 	}
 	for i := range keys {
-		if keys[i].Revision != others[i].Revision {
+		if keys[i].Revision != revisions[i] {
 			return false
 		}
 	}

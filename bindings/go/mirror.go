@@ -25,7 +25,7 @@ func isOutdated(err error) bool { return err == errRulesChanged || hasCode(err, 
 type mirror struct {
 	prefix string
 	ask    asker
-	keys   []KeyValue // sorted by name; a change replaces the slice
+	keys   []KeyValue // sorted by name
 	cursor uint64     // keys reflects all events up to this revision
 
 	rulesVersion string // of the pages since the listing began; empty if that is unknown
@@ -151,6 +151,13 @@ func (m *mirror) applyUpTo(page *keysAnswer, revision uint64) {
 			changes[event.Name] = nil
 		}
 	}
+	// Most changes give a key a new value, which needs no copy of the others.
+	for name, changed := range changes {
+		if at, isFound := positionOf(name, m.keys); isFound && changed != nil {
+			m.keys[at] = *changed
+			delete(changes, name)
+		}
+	}
 	if m.cursor = revision; len(changes) > 0 {
 		m.keys = merged(m.keys, changes)
 	}
@@ -161,9 +168,8 @@ func (m *mirror) applyUpTo(page *keysAnswer, revision uint64) {
 func merged(keys []KeyValue, changes map[string]*KeyValue) []KeyValue {
 	result := make([]KeyValue, 0, len(keys)+len(changes))
 	for _, name := range sortedKeys(changes) {
-		before := sort.Search(len(keys), func(i int) bool { return keys[i].Key >= name })
-		result, keys = append(result, keys[:before]...), keys[before:]
-		if len(keys) > 0 && keys[0].Key == name {
+		at, isFound := positionOf(name, keys)
+		if result, keys = append(result, keys[:at]...), keys[at:]; isFound {
 			keys = keys[1:]
 		}
 		if changed := changes[name]; changed != nil {
@@ -171,6 +177,12 @@ func merged(keys []KeyValue, changes map[string]*KeyValue) []KeyValue {
 		}
 	}
 	return append(result, keys...)
+}
+
+// positionOf returns the index of the first key that isn't before the name.
+func positionOf(name string, keys []KeyValue) (at int, isFound bool) {
+	at = sort.Search(len(keys), func(i int) bool { return keys[i].Key >= name })
+	return at, at < len(keys) && keys[at].Key == name
 }
 
 func (m *mirror) keysAfter(name string) request {
