@@ -19,7 +19,9 @@ void check_entry(NodeAccess& access, const Caller& caller) {
   if (proof.principal.local_admin) return;  // A2
   if (access.gate() != nullptr && access.gate()->needs_rules(proof) && !access.rules_enabled()) {
     // Such a node's state is incomplete, so the cell may have a rule that admits this client.
-    if (is_joining(access) || access.node().replica().mending()) {
+    const paxos::Replica& replica = access.node().replica();
+    const bool is_member = replica.founding() == base::FoundingState::kFounded;
+    if (!is_member || is_joining(access) || replica.mending()) {
       kj::throwFatalException(KJ_EXCEPTION(
           OVERLOADED, "this node doesn't have the cell's access rules yet: try again later"));
     }
