@@ -43,7 +43,7 @@ def fixture_session(cell):
 @pytest.fixture(name="take_away")
 def fixture_take_away(cell, session):
     def take_away(grant):
-        cell.force_release(grant.lock, grant.token, "it hangs")
+        cell.force_release(grant.lock, grant.token, "it hangs", now=True)
         session.renew()
         grant.lost.result(LONG)
 
