@@ -71,7 +71,7 @@ def test_the_other_addresses_of_a_name_are_tried(outcomes, cell, stray, item, st
     (tmp_path / "hosts").write_text("".join(f"{host} cell\n" for host in hosts))
     under = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"',
              tmp_path / "hosts"]
-    assert outcomes(f"cell:7420,{item}", f"{item} cell", under=under) == (2, 0)
+    assert outcomes(f"cell:7420,{item}", f"{item} cell:7420", under=under) == (2, 0)
 
 
 def test_a_balancer_may_give_each_connection_to_another_cell(outcomes, client, cell, stray, item,
