@@ -117,7 +117,7 @@ int release(Context& context, Acquisition& acquisition, int status) {
     if (exit_code_of(error) == kExitLost && Deadline::now() < acquisition.deadline()) {
       context.complain(
           std::string(code_name(error.code())),
-          std::string(error.what()) + "; the command had ended with " + std::to_string(status));
+          std::string(error.what()) + "; otherwise the status would be " + std::to_string(status));
       return kExitLost;
     }
     if (!context.globals.quiet) {
