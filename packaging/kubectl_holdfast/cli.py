@@ -162,6 +162,8 @@ def main() -> int:
         sys.stdout.reconfigure(errors="backslashreplace")
     # Like Ctrl-C, SIGTERM then stops kubectl, deletes a partial backup and releases the lease.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # as under nohup
+        signal.signal(signal.SIGHUP, signal.default_int_handler)
     options = parse_arguments()
     outlook = None
     try:

@@ -85,19 +85,20 @@ class Outlook:
             can_finish, can_abort = can_finish and started <= FIRST_PODS // 2, False
 
         advice = []
-        if can_finish and progress.needed_ttl_s:
-            advice.append("It has refused a --longest-ttl that is too short for the old cell's "
-                          "holders, unless you stop them and add --holders-stopped.")
-        elif can_finish and progress.refusal:
+        needed_s = 0 if progress.holders_stopped else progress.needed_ttl_s
+        if can_finish and progress.refusal:
             advice.append(f"It can't be finished: {progress.refusal.rstrip('.')}.")
             can_finish = False
+        elif can_finish and needed_s > progress.longest_ttl_s:
+            advice.append("It has refused a --longest-ttl that is too short for the old cell's "
+                          "holders, unless you stop them and add --holders-stopped.")
         if phase == STARTING and can_finish and not has_stateful_set:
             advice.append("The StatefulSet is gone, so apply the manifest with `kubectl apply`.")
         if can_finish:
             source = [progress.file or "FILE"] if progress.command == "restore" else []
             advice.append(finish_with(
                 self._quote(progress.command, *source, "--longest-ttl",
-                            f"{math.ceil(max(progress.longest_ttl_s, progress.needed_ttl_s))}s",
+                            f"{math.ceil(max(progress.longest_ttl_s, needed_s))}s",
                             *["--holders-stopped"] * progress.holders_stopped),
                 cause if self._command == progress.command else None))
         if can_abort and phase in (ABORTING, ABORTED):

@@ -30,7 +30,7 @@ from ..cluster import (FIRST_PODS, ID_PREFIX, IDS, MAINTENANCE, STUCK_POD_ADVICE
                        pod_name)
 from ..console import CannotFinish, Failure, MustStartOver, NotYet, TtlTooShort, say
 from ..deployment import Deployment
-from ..holders import require_covered
+from ..holders import Delay, require_covered
 from ..journal import ABORTED, ABORTING, COPYING, GENERATING, STARTING, STOPPING, Progress
 from ..maintenance import Maintenance
 from ..plan import Plan
@@ -49,7 +49,7 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
          holders_stopped: bool) -> Plan:
     progress = load_progress(deployment, source, longest_ttl_s)
     progress.file, progress.holders_stopped = source.file, holders_stopped
-    progress.refusal, progress.needed_ttl_s = "", 0
+    progress.refusal = ""
     if progress.phase == STARTING:
         return plan_start(deployment, progress)
     restore, manifest = Restore(deployment, source, progress), deployment.manifest
@@ -81,6 +81,9 @@ def plan(deployment: Deployment, source: Source, longest_ttl_s: float,
         preflight.check_tls(deployment, stateful_set, is_new)
         restore.refuse_if_new_cell_has_run(asks_all=False)
     steps.notes += source.notes(stateful_set.container, {each.cell for each in views} - {""})
+    if progress.longest_ttl_s > longest_ttl_s:
+        steps.notes.append(f"an earlier run's --longest-ttl {progress.longest_ttl_s:g}s still "
+                           "applies. To shorten it, run `abort` first.")
     steps.notes += deployment.notes_on_deleted_claims()
     steps.notes += [f"the spare claim {claim_name(index)} needs a pod too, and is kept."
                     for index in deployment.cluster.claims()
@@ -173,8 +176,10 @@ class Restore(Maintenance):
         except CannotFinish as refusal:
             progress = self._progress
             if progress.phase != GENERATING:  # there, the next run creates lost files anew
-                progress.refusal = str(refusal)
-                progress.needed_ttl_s = refusal.needed_s if isinstance(refusal, TtlTooShort) else 0
+                if isinstance(refusal, TtlTooShort):
+                    progress.needed_ttl_s = max(progress.needed_ttl_s, refusal.needed_s)
+                else:
+                    progress.refusal = str(refusal)
                 with contextlib.suppress(Failure):
                     self._enter(progress.phase)
             raise
@@ -270,6 +275,10 @@ class Restore(Maintenance):
         if not self._progress.holders_stopped:
             require_covered((holder for each in found.values() for holder in each.holders),
                             self._progress.longest_ttl_s)
+            # The volume that an earlier run has read may be unreadable now.
+            require_covered([Delay("a lease that an earlier run has found",
+                                   self._progress.needed_ttl_s * 1000)],
+                            self._progress.longest_ttl_s)
         return self._deployment.wait("the source to be checked",
                                      lambda: self._source.choose_stage(self.volumes, found))
 
@@ -286,7 +295,7 @@ class Restore(Maintenance):
             except (Unusable, NoSpace) as error:
                 if isinstance(error, NoSpace) and self._source.needs_volumes:
                     raise
-                say(f"  {volume.pod} is skipped, so its leases aren't checked: {error}")
+                say(f"  {volume.pod} is skipped, with its data and leases: {error}")
                 continue
             if contents and contents.slot:
                 found[volume] = contents

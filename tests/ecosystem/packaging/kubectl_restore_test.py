@@ -381,6 +381,12 @@ def test_longest_ttl_must_cover_keys_and_lock_delays_with_and_without_a_leader(o
         output = operator.plugin(command + " --yes", status=1)
         check_refusal(output)
         assert "holdfast-1 is skipped" in output and operator.progress()["phase"] == "stopping"
+    log = operator.volume(2) / "log.db"
+    intact = log.read_bytes()
+    log.write_bytes(b"damaged" * 1000)  # now no volume shows the leases
+    output = operator.plugin(RESTORE + " --yes", status=1)
+    assert "holdfast-2 is skipped" in output and "--longest-ttl 660s" in output.splitlines()[-1]
+    log.write_bytes(intact)
     operator.plugin("recover --longest-ttl 1s --holders-stopped --yes")
     check_restored(operator, "latest")
 
