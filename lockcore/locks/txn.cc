@@ -153,9 +153,10 @@ auto LockTable::State::writer_of(const OpId& op, const Txn& body) -> std::option
   if (level < base::kKeyWritersLevel || HF_MUTANT(key_event_names_the_lease)) return std::nullopt;
   Client& client = *clients.find(op.client);
   if (client.writer == nullptr) client.writer = event_owner(client.row.proven);
-  // A guard with != has the token of somebody else.
-  const auto guard = std::ranges::find_if(body.compare, [](const Compare& compare) {
-    return compare.target == Compare::Target::kHolds && compare.relation == Relation::kEqual;
+  // A guard with != has the token of somebody else, and a false one has fenced nothing.
+  const auto guard = std::ranges::find_if(body.compare, [this](const Compare& compare) {
+    return compare.target == Compare::Target::kHolds && compare.relation == Relation::kEqual &&
+           holds(compare);
   });
   return KeyWriter{client.writer, {guard == body.compare.end() ? 0 : guard->number}};
 }

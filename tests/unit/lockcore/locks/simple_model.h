@@ -477,7 +477,7 @@ class SimpleModel : public ModelKeys {
     if (has_level_7_) writer = Writer{clients_.at(by.client.value).by.name};
     for (const Compare& guard : body.compare) {
       const bool fences = guard.target == Compare::Target::kHolds && is_so(0, guard.relation);
-      if (writer && fences && writer->token == 0) writer->token = guard.number;
+      if (writer && fences && holds(guard) && writer->token == 0) writer->token = guard.number;
     }
     TxnDone done{holds_all, {}, {}};
     for (const TxnOp& op : ops) done.results.push_back(carry_out(op, writer));

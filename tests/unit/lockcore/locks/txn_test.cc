@@ -152,6 +152,9 @@ TEST_CASE_FIXTURE(TxnTest, "txn: from level 7, its events have the token of the 
   CHECK(event.lease == lease);
   CHECK(event.owner == nullptr);  // the caller is unauthenticated
 
+  done(Txn{{compare(Target::kHolds, "x", Relation::kEqual, second.value)}, {}, {put("l", "1")}});
+  CHECK_FALSE(table.take_changes().events->back().token);
+
   level = holdfast::base::kEndNotesLevel;
   done(txn);
   const auto old_event = table.take_changes().events->back();
