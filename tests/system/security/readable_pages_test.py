@@ -54,6 +54,14 @@ def test_a_prefix_needs_a_name_that_the_caller_may_read(api, prefix, expected):
             assert api.get(route, prefix=prefix, stale=stale).code == expected, (route, stale)
 
 
+def test_an_exact_name_may_be_a_prefix_because_drains_and_rules_have_those(cell, app):
+    assert cell.lockctl("drain", "open/drained/", "--reason", "a test").returncode == 0
+    with holdfast.connect(cell.endpoints, tls=app, timeout=30) as client:
+        assert [each.name for each in client.history("open/drained/")] == ["open/drained/"]
+        with pytest.raises(holdfast.PermissionDenied):
+            client.history("theirs/")
+
+
 def test_a_caller_without_rights_gets_a_cursor_and_its_own_events(cell, ca):
     api = Api(cell.nodes[1].address, ca.client("outsider"))
     assert api.get("keys").code == DENIED
@@ -73,7 +81,7 @@ def test_the_library_and_lockctl_report_the_rejection(cell, app):
     for verb in ["key", "ls"], ["watch"], ["history"]:
         done = lockctl("--endpoints", cell.endpoints, *flags(app), *verb, "theirs/")
         assert done.returncode == 77 and "app may not read theirs/" in done.stderr
-    assert "empty path part" in cell.lockctl("history", "/open").stderr
+    assert "leading slash" in cell.lockctl("history", "/open").stderr
 
 
 def test_acl_set_names_the_missing_admin_right_although_it_lists_keys_first(cell, app):
