@@ -29,7 +29,7 @@ std::optional<Owner> owner_of(Cell& cell, const std::string& lease) {
   }
 }
 
-// Returns none if the caller may read none. The cell then rejects, and records, the change itself.
+// Returns no keys if the caller may not list them, so that the cell rejects the rule change itself.
 std::vector<KeyValue> readable_keys(Cell& cell, const std::string& prefix) {
   try {
     return cell.keys(prefix);

@@ -9,7 +9,7 @@ import pytest
 
 import holdfast
 from aio_same_test import Blocking
-from cell import Cell, own_address
+from cell import Cell, own_address, wait_for
 from holdfast import aio
 from holdfast._runtime import key_observer
 from proxy import Proxy
@@ -200,6 +200,22 @@ def test_an_outage_fails_a_list_but_not_an_observer(connect, own, writer):
     assert late.next(LONG) == [first]
     second = writer.put("config/b", "")
     assert early.next(LONG) == late.next(LONG) == [first, second]
+
+
+def test_an_observer_warns_once_that_it_cannot_reach_the_cell(connect, caplog):
+    observer = connect(f"{own_address()}:1", timeout=0.1).observe_keys("config/")
+
+    def warnings():
+        return [each for each in caplog.messages if "observer of keys is waiting" in each]
+
+    wait_for(lambda: observer.next(0.1) or warnings(), "a warning")
+    assert observer.next(1) is None and len(warnings()) == 1
+
+
+def test_the_observers_types_are_public(cell, name):
+    with cell.observe_keys(name) as observer:
+        assert isinstance(observer, holdfast.KeyObserver)
+    assert isinstance(aio.Cell(cell).observe_keys(name), aio.KeyObserver)
 
 
 def test_it_survives_compaction(connect, own, writer):

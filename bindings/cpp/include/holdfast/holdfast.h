@@ -637,7 +637,7 @@ class HOLDFAST_API KeyObserver {
   // Cell is closed. Errors: permission_denied, unauthenticated, invalid_argument.
   std::optional<std::vector<KeyChange>> next();
   void next_async(Callback<std::vector<KeyChange>> done);  // neither value nor error: closed
-  void close();                                            // twice is fine
+  void close();                                            // idempotent
 
  private:
   friend class Cell;
@@ -716,8 +716,9 @@ class HOLDFAST_API Session {
   // The same, but fails with lease_lost if the lease had already ended, as when another client has
   // closed it since the last renewal.
   void close_checked_async(Finished done);
-  // Closes the lease of a session that is over, which close() leaves to expire. Its locks are then
-  // free at once, so first stop all work under them. Succeeds if the lease is already gone.
+  // Closes the lease of a lost session, which close() leaves to expire. Its locks are then free at
+  // once, so first stop all work under them. Succeeds if the lease is already gone. Fails with
+  // invalid_argument while the session is open.
   void close_lease_async(Finished done);
   // Stops renewing. The lease ends by its TTL, unless another program renews it by its id.
   OpenedLease detach();

@@ -88,6 +88,10 @@ void send_oldest_txn(const std::shared_ptr<detail::SessionState>& session) {
   session->cell->start(std::move(send), [session](client::Outcome&& outcome) {
     session->txns.front().second(std::move(outcome));
     session->txns.pop_front();
+    // A stopping engine calls back at once, so sending the rest would recurse for each of them.
+    for (; !session->txns.empty() && session->cell->engine->stopping(); session->txns.pop_front()) {
+      session->txns.front().second(client::cell_closed());
+    }
     if (!session->txns.empty()) send_oldest_txn(session);
   });
 }
@@ -151,11 +155,13 @@ void Cell::txn_async(std::vector<Compare> compare, std::vector<TxnOp> then,
 void Session::txn_async(std::vector<Compare> compare, std::vector<TxnOp> then,
                         std::vector<TxnOp> orelse, Callback<TxnResult> done) {
   locks::Txn txn = to_core(std::move(compare), std::move(then), std::move(orelse));
+  client::Engine::Done report = detail::report_as<locks::TxnDone>(std::move(done), to_result);
+  // After a retry, the core takes no limit as final, and this call has no timeout.
+  if (const auto refusal = txn.check()) return report(client::to_failure(*refusal));
   auto enqueue = [session = state_, txn = std::move(txn)](client::Engine::Done taken) mutable {
     session->txns.emplace_back(std::move(txn), std::move(taken));
     if (session->txns.size() == 1) send_oldest_txn(session);
   };
-  client::Engine::Done report = detail::report_as<locks::TxnDone>(std::move(done), to_result);
   if (!state_->cell->run(std::move(enqueue), report)) report(client::cell_closed());
 }
 

@@ -84,6 +84,7 @@ void Mirror::read_page() {
     } else {
       return self->on_failure(std::get<Failure>(outcome));
     }
+    self->is_in_outage_ = false;
     self->phase_ == Phase::kConsistent ? self->finish(nullptr) : self->read_page();
   });
   engine_.with_core([&](Core& core, Instant now, Effects& fx) {
@@ -107,7 +108,12 @@ client::RepeatableRequest Mirror::next_request() const {
 void Mirror::on_failure(const Failure& failure) {
   if (failure.code == Code::compacted) {
     start_over();
-  } else if (!is_record_busy(failure) && !(use_ == Use::kObserver && is_outage(failure.code))) {
+  } else if (use_ == Use::kObserver && is_outage(failure.code)) {
+    // The cause may be a wrong setting, which nothing else would report.
+    if (!std::exchange(is_in_outage_, true)) {
+      engine_.log().write(LogLevel::warning, "an observer of keys is waiting: " + failure.message);
+    }
+  } else if (!is_record_busy(failure)) {
     const Error error = to_error(failure);
     return finish(&error);
   }

@@ -82,6 +82,7 @@ class Mirror : public std::enable_shared_from_this<Mirror> {
   Finished done_;
   client::CallId call_ = 0;
   bool is_closed_ = false;
+  bool is_in_outage_ = false;
 
   Phase phase_ = Phase::kListing;
   uint64_t cell_id_ = 0;  // of the first page of keys, as is the rules version

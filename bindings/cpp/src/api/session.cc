@@ -244,6 +244,10 @@ void Session::close() {
 }
 
 void Session::close_lease_async(Finished done) {
+  if (!state_->certainty->has_ended()) {  // its grants would stay held while others get the locks
+    const Error error(Code::invalid_argument, "the session is still open: call close() first");
+    return detail::or_ignore(std::move(done))(&error);
+  }
   auto close = [session = state_](Core& core, Ref ref, Instant now, Effects& fx) {
     // In another cell, the lease's ID may belong to another client.
     if (core.router().cell_id() != session->cell_id) return fx.complete(ref, client::Done{});

@@ -73,4 +73,35 @@ TEST_CASE_FIXTURE(KeysTest, "keys: closing a session fails its sent and its queu
   CHECK_FALSE(cell.get("queued"));
 }
 
+TEST_CASE_FIXTURE(KeysTest, "keys: closing the cell fails a long queue of transactions") {
+  Session session = cell.open_session();
+  node.freeze();
+  for (int i = 0; i < 50'000; ++i) session.txn_async({}, {TxnOp::put("k", "")}, {}, {});
+  auto [last, last_code] = expect_code<TxnResult>();
+  session.txn_async({}, {TxnOp::put("k", "")}, {}, last);
+  node.thaw();
+  cell.close();
+  CHECK(last_code.get().has_value());
+}
+
+TEST_CASE_FIXTURE(KeysTest, "keys: a session's oversized transaction fails without the cell") {
+  Session session = cell.open_session();
+  node.freeze();
+  auto [done, code] = expect_code<TxnResult>();
+  session.txn_async({}, {TxnOp::put("k", std::string(70'000, 'x'))}, {}, done);
+  const bool has_failed = code.wait_for(std::chrono::seconds(5)) == std::future_status::ready;
+  node.thaw();
+  CHECK(has_failed);
+  CHECK(code.get() == Code::resource_exhausted);
+}
+
+TEST_CASE_FIXTURE(KeysTest, "keys: the lease of an open session can't be closed behind its back") {
+  Session session = cell.open_session();
+  const auto grant = session.lock("a").acquire();
+  auto [done, code] = expect_code<bool>();
+  session.close_lease_async([done = done](const Error* error) { done(std::nullopt, error); });
+  CHECK(code.get() == Code::invalid_argument);
+  CHECK(cell.describe("a").holders.size() == 1);
+}
+
 }  // namespace holdfast
