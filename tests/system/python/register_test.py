@@ -235,6 +235,18 @@ def test_a_rejected_publish_ends_the_registration(register, own, reader, caplog)
     expect_unregistered(reader, "workers/a")
 
 
+def test_a_guarded_put_of_the_registration_says_to_publish(register, daemons, cell, name):
+    service = register(daemons, name)
+    service.expect_work()
+    guard, lease = service.grant.guard(), cell.get(name).lease
+    with pytest.raises(holdfast.InvalidArgument, match=r"grant\.publish"):
+        cell.put(name, "forgotten by the next term", guard=guard, lease=lease)
+    cell.delete(name)
+    with pytest.raises(holdfast.InvalidArgument, match=r"grant\.publish"):
+        cell.txn([guard], [("put", name, "permanent")])
+    assert cell.get(name) is None
+
+
 def test_another_grant_says_how_to_publish(daemons, cell, name):
     advice = "register.*lease="
     with cell.lock(name) as grant, pytest.raises(holdfast.InvalidArgument, match=advice):

@@ -152,8 +152,8 @@ class Grant(Claim):
         """Sets a key that the cell deletes when this term of Cell.register() is over.
 
         Publishes take effect in order, at most once, and only while the lock is held. Each is
-        retried until then, even if its caller is interrupted. After LockLost or NotHeld, it may
-        have been applied.
+        retried until the grant is released or lost, even if its caller is interrupted. After
+        LockLost or NotHeld, it may have been applied.
         """
         self._check_process()
         if self._publish is None:

@@ -23,7 +23,14 @@ from holdfast._runtime.errors import (
     ResourceExhausted,
     failures_about,
 )
-from holdfast._runtime.keys import Bytes, as_bytes, as_text, compare_rows, operation_rows
+from holdfast._runtime.keys import (
+    Bytes,
+    as_bytes,
+    as_text,
+    compare_rows,
+    operation_rows,
+    registrations,
+)
 from holdfast._runtime.steps import RequestWait, Steps, answer, confirmed_soon
 
 _REJECTIONS = (InvalidArgument, PermissionDenied, ResourceExhausted)
@@ -71,6 +78,7 @@ class Registration(Candidate):
         if grant is not None:
             assert self._session is not None
             grant._publish = functools.partial(self._publish, self._session)
+            registrations[self._name, grant.token] = grant
             self._update_value(includes_pending=True)
             yield from self._publish(self._session, grant, self._name, self._value)
         return grant

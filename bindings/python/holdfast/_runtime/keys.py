@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, Protocol, Union
@@ -40,6 +41,11 @@ class Guarding(Protocol):
     """A Grant."""
 
     def guard(self) -> Compare: ...
+
+
+# The grants of Cell.register(), by key and token.
+registrations: weakref.WeakValueDictionary[tuple[str, int], Guarding] = (
+    weakref.WeakValueDictionary())
 
 
 @dataclass(frozen=True)
@@ -142,6 +148,7 @@ class KeyCalls(ProcessBound):
         self._check_process()
         guards = [] if guard is None else [_compare(guard)]
         operation = ("put", as_text("key", key), as_bytes(value), _lease(lease), sequential)
+        _refuse_put_of_registration(guards, [operation])
         with failures_about():
             return key_value((yield from answer(self._native.put(guards, operation))))
 
@@ -167,6 +174,7 @@ class KeyCalls(ProcessBound):
         """
         self._check_process()
         rows = compare_rows(compare), operation_rows(then), operation_rows(orelse)
+        _refuse_put_of_registration(rows[0], rows[1])
         with failures_about():
             row = yield from answer(self._native.txn(*rows))
         return make(TxnResult, row, results=tuple(
@@ -247,6 +255,16 @@ def compare_rows(compares: Sequence[Compare | Guarding]) -> list[_holdfast.Compa
 
 def operation_rows(operations: Sequence[Operation]) -> list[_holdfast.OperationRow]:
     return [_operation(each) for each in operations]
+
+
+def _refuse_put_of_registration(guards: list[_holdfast.CompareRow],
+                                operations: list[_holdfast.OperationRow]) -> None:
+    """The next term would forget the value, and a key that was deleted would become permanent."""
+    for target, lock, _, token, _ in guards:
+        if target == "holds" and (lock, token) in registrations and any(
+                each[:2] == ("put", lock) and not each[4] for each in operations):
+            raise InvalidArgument(f"{lock!r} is this grant's registration, so change it with "
+                                  "grant.publish(key, value)")
 
 
 def _subject(prefix: str | None, owner: str | None) -> tuple[bool, str]:
