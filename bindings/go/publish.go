@@ -3,8 +3,9 @@ package holdfast
 import "context"
 
 // Publish sets a key that the cell deletes when this grant is released or its lease expires. The
-// write is guarded like those of [Grant.Keys], whose later puts keep the key ephemeral. The cell
-// rejects other puts without a lease. With [WithMinHold], the key stays as long as the lock does.
+// write is guarded like those of [Grant.Keys], whose later puts keep the key ephemeral until the
+// grant deletes it. The cell rejects other puts without a lease. With [WithMinHold], the key stays
+// as long as the lock does.
 func (g *Grant) Publish(ctx context.Context, key, value string) error {
 	_, err := g.commit(ctx, Txn{Publish: map[string]string{key: value}})
 	return err

@@ -160,7 +160,8 @@ export interface Client extends Disposal {
   describe(name: string, options?: ReadOptions): Promise<LockInfo>;
   /**
    * Waits until elected, as `lock` waits, and publishes `value`. Releasing the grant resigns, and
-   * its signal aborts when the leadership is lost.
+   * its signal aborts when the leadership is lost. Rejects with `unavailable` if for 30 s only a
+   * restored copy of the client's cell responds.
    */
   campaign(name: string, value: string, options?: CampaignOptions): Promise<Grant>;
   /** Reads the leader, or null. Rejects with `unavailable` after 30 s without a response. */
@@ -290,8 +291,8 @@ export function keys(source: Client | Grant): Keys;
 
 /**
  * Sets a key that the cell deletes when the grant is released or its lease expires. It is guarded
- * like the writes of `keys(grant)`, whose later puts keep the key attached to the grant. With
- * `minHoldMs`, the key remains for as long as the lock does.
+ * like the writes of `keys(grant)`, whose later puts keep the key attached to the grant until the
+ * grant deletes it. With `minHoldMs`, the key remains for as long as the lock does.
  */
 export function publish(
   grant: Grant, key: string, value: string | Uint8Array, options?: ReadOptions): Promise<void>;

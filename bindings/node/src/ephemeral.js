@@ -6,7 +6,7 @@ class EphemeralKeys {
   constructor() {
     /** @type {Set<string>} */
     this._published = new Set();
-    /** It stays true after the keys are deleted or rejected. */
+    /** True once the grant has sent a publish, even if the key was then deleted or rejected. */
     this.hasPublished = false;
     /**
      * Set by register(), and outlives the grant. Its key stays ephemeral even after a delete, and

@@ -233,6 +233,8 @@ public final class Client implements AutoCloseable {
    *
    * @throws IllegalArgumentException if the options are for a shared lock, several names or a
    *     semaphore
+   * @throws HoldfastException as {@link #lock} does, and with the code unavailable if for 30 s only
+   *     a restored copy of the client's cell responds
    */
   public Grant campaign(String name, String value, LockOptions options)
       throws HoldfastException, InterruptedException {

@@ -19,7 +19,7 @@ final class EphemeralKeys {
     return published.contains(key) || registration != null && registration.key.equals(key);
   }
 
-  /** It stays true after the keys are deleted or rejected. */
+  /** True once the grant has sent a publish, even if the key was then deleted or rejected. */
   boolean hasPublished() {
     return hasPublished;
   }

@@ -84,8 +84,9 @@ public final class Grant implements AutoCloseable {
 
   /**
    * Sets a key that the cell deletes when this grant is released or its lease expires. It is
-   * guarded like the writes of {@link #keys}, and those keep the key attached to the grant.
-   * With {@link LockOptions#withMinHold}, the key stays for as long as the lock does.
+   * guarded like the writes of {@link #keys}, and those keep the key attached to the grant until
+   * the grant deletes it. With {@link LockOptions#withMinHold}, the key stays for as long as the
+   * lock does.
    */
   public void publish(String key, String value) throws HoldfastException, InterruptedException {
     writer.commit(new Txn().publish(key, value));
