@@ -47,6 +47,7 @@ type cell struct {
 	outage    outage        // each address's failure, cleared with failure
 	id        string        // the cell's ID; empty until a survey has confirmed it
 	survey    *survey
+	restore   restoreCheck
 }
 
 type request struct {
@@ -224,6 +225,7 @@ func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	c.checkForRestore(t, err)
 	c.outage = c.outage.with(t, err)
 	// Keep an earlier error about another cell, which tells the user more than a later failure
 	// does.

@@ -88,7 +88,11 @@ func openLease(ctx context.Context, c *cell, t terms, adopt func(*lease)) (*leas
 }
 
 func (l *lease) confirmCell(ctx context.Context) error {
-	return l.cell.confirm(ctx, cellOfSession(l.id))
+	err := l.cell.confirm(ctx, cellOfSession(l.id))
+	if err == nil {
+		l.cell.noteOwnLease(l.number)
+	}
+	return err
 }
 
 func (l *lease) closeUnused() {

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// A campaign that begins within this time after another one continues that one's count. Lead
-// retries a campaign that fails after giveUpAfter, which is just before otherCells would fail it.
+// A campaign that begins within this time after another one continues that one's count. Without
+// this, the count would never reach 30 s, because Lead starts a new campaign whenever one has
+// failed to open a session for that long.
 const campaignResumesWithin = 5 * time.Second
 
 var errReplaced = errors.New("only another cell has responded for 30 s")
@@ -25,7 +26,7 @@ type otherCells struct {
 
 // waitingCall is a campaign, or one read of an observer.
 type waitingCall struct {
-	// A campaign counts only restored copies of the client's cell. If Lead failed because of an
+	// A campaign counts only restores of the client's cell. If Lead failed because of an older or
 	// unrelated cell, the restarted program would accept that cell.
 	isCampaign bool
 	giveUp     func()
@@ -86,9 +87,9 @@ func (o *otherCells) noteFailure(err error) {
 	o.mutex.Lock()
 	defer o.mutex.Unlock()
 	o.areResponding = true
-	isCopy := isRestored(err)
+	isRestore := isRestored(err)
 	for w := range o.calls {
-		if isCopy || !w.isCampaign {
+		if isRestore || !w.isCampaign {
 			w.count(err)
 		}
 	}

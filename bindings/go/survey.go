@@ -33,22 +33,9 @@ func areCopies(one, other string) bool { return strings.HasPrefix(one, fmt.Sprin
 func twoCells(one, other string) error {
 	advice := "stop the unwanted cell, or make a new client if the cell was replaced"
 	if areCopies(one, other) {
-		advice = "the cell was restored, so list either the old nodes or the new ones"
+		advice = "one is a copy, so list only the newer one's nodes, and make a new client to switch"
 	}
 	return fmt.Errorf("the endpoints belong to two cells, %s and %s: %s", one, other, advice)
-}
-
-// restoredError marks a response from a restored copy of the client's own cell.
-type restoredError struct{ own, other string }
-
-func (e *restoredError) Error() string {
-	return fmt.Sprintf("the cell was restored: this client uses cell %s, but a node belongs to "+
-		"cell %s, so restart the program or make a new client", e.own, e.other)
-}
-
-func isRestored(err error) bool {
-	var restored *restoredError
-	return errors.As(err, &restored)
 }
 
 // checkFamily accepts the ID of the cell that is pinned with cell:ID, and those of its restored
@@ -84,7 +71,7 @@ func (c *cell) checkID(id string) error {
 		return err
 	}
 	if areCopies(c.id, id) {
-		return &foreignCellError{&restoredError{c.id, id}}
+		return &foreignCellError{&copyError{c.id, id, id == c.restore.id}}
 	}
 	return &foreignCellError{twoCells(c.id, id)}
 }

@@ -11,6 +11,7 @@ import re
 from players import HOSTS
 
 OWN_CELL, OTHER_CELL = "1111111111111111", "2222222222222222"
+CELLS = {"own": OWN_CELL, "other": OTHER_CELL, "copy": OWN_CELL[:8] + OTHER_CELL[8:]}
 DEFAULT_TTL_MS = 60_000
 ELECTION = "election"
 WAITS_MS = {"open": 0, "acquire": 100, "release": 0, "renew": 0, "poll": 5000, "read": 0}
@@ -158,8 +159,8 @@ class Replay:
         self._tell("fail", id=self._take_pending(name).id, error=error)
 
     def on_respond(self, name, result, leader=None, cell="own", session=None, members=0,
-                   leads=1, holds=0):
-        attempt, cell_id = self._take_pending(name), {"own": OWN_CELL, "other": OTHER_CELL}[cell]
+                   leads=1, holds=0, revision=None):
+        attempt, cell_id = self._take_pending(name), CELLS[cell]
         if int(holds):
             self._holds[attempt.sessions[0]] = [{"lock": "other", "token": "1"}] * int(holds)
         if result.isdigit():
@@ -173,11 +174,13 @@ class Replay:
         elif session:
             self._ttls_ms[session] = attempt.body["ttlMs"]
             status, body = 200, {"session": f"{cell_id}-{session}", **self._lease(session)}
+            body |= {"lease": f"{int(revision):x}"} if revision else {}
         elif attempt.route == "leader":
             status, body = 200, {"name": ELECTION, "holders": [], "waiters": []}
         elif attempt.route in ("check", "read"):
             status = 200
             body = {"cell": cell_id, "leader": int(leads), "nodes": [{}] * int(members)}
+            body |= {"revision": revision} if revision else {}
         else:
             status, body = 200, self._success(attempt)
         self._tell("respond", id=attempt.id, status=status, cell=cell_id,

@@ -13,7 +13,7 @@ const { Race, waitMsOf } = require("./race.js");
 const { Renewer } = require("./renewer.js");
 const { Router } = require("./router.js");
 const { chooseNearby } = require("./start.js");
-const { notOwnCell, survey } = require("./survey.js");
+const { survey } = require("./survey.js");
 const { AsyncSemaphore } = require("./semaphore.js");
 
 const OPEN_WITHIN_MS = 30000;
@@ -90,7 +90,7 @@ class Cell {
    */
   checkId(id) {
     return this.checkFamily(id) ||
-      (this._id && this._id !== id ? notOwnCell(this._id, id) : undefined);
+      (this._id && this._id !== id ? this.router.restore.notOwnCell(this._id, id) : undefined);
   }
 
   /**

@@ -134,8 +134,9 @@ class Lease {
   }
 
   /** @param {Scope} signal */
-  confirmCell(signal) {
-    return this.cell.confirm(cellIdOf(this.id), signal);
+  async confirmCell(signal) {
+    await this.cell.confirm(cellIdOf(this.id), signal);
+    this.cell.router.restore.noteOwnLease(this.number);
   }
 
   closeUnused() {

@@ -9,16 +9,17 @@ const { now } = require("./clock.js");
 const { unavailable } = require("./errors.js");
 
 const REPLACED_AFTER_MS = 30000;
-// A campaign that begins within this time after another one continues that one's count. lead()
-// retries a campaign that gets no session for 30 s, which fails just before it would fail here.
+// A campaign that begins within this time after another one continues that one's count. Without
+// this, the count would never reach 30 s, because lead() starts a new campaign whenever one has
+// failed to open a session for that long.
 const CAMPAIGN_RESUMES_WITHIN_MS = 5000;
 
 /**
  * @typedef {import("./abort.js").Scope} Scope
  *
  * @typedef {object} WaitingCall A campaign, or one read of an observer.
- * @property {boolean} isCampaign it counts only restored copies of the client's cell. If lead()
- *   failed because of an unrelated cell, the restarted program would accept that cell.
+ * @property {boolean} isCampaign it counts only restores of the client's cell. If lead() failed
+ *   because of an older or unrelated cell, the restarted program would accept that cell.
  * @property {Scope} scope
  * @property {number} failsAt
  * @property {ReturnType<typeof setTimeout>} [timer]

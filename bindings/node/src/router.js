@@ -11,6 +11,7 @@ const { LeaderHint } = require("./hint.js");
 const { OtherCells } = require("./other_cells.js");
 const { Outage } = require("./outage.js");
 const { RetryBudget, SHORT_WAIT_MS } = require("./pace.js");
+const { RestoreCheck } = require("./restore.js");
 
 const SHORTAGE_LASTS_MS = 60000;
 // While a request other than a poll can't get a file descriptor, waiters' short polls are sent only
@@ -48,6 +49,7 @@ class Router {
     this.lastFailure = undefined;
     this.outage = new Outage(endpoints);
     this.otherCells = new OtherCells();
+    this.restore = new RestoreCheck(this.connections);
     this.delay = new OutageDelay();
     this.answeredAt = -Infinity;
     /** @type {Set<object>} unfinished requests, other than polls, that have lacked a descriptor */
@@ -197,6 +199,7 @@ class Router {
     this.otherCells.onFailure(error);
     // A load balancer may route a new connection to another node.
     if (this.mayBeOtherCell(error) || error instanceof OtherCell) connections.closeIdle();
+    this.restore.onFailure(attempt.target, error);
     const saysLess = this.mayBeOtherCell(this.lastFailure) && !this.mayBeOtherCell(error);
     if (!saysLess) this.lastFailure = error;
     this.outage.noteError(attempt.target, error);

@@ -3,7 +3,7 @@
 "use strict";
 
 const { Scope, abortable, onAbort, scoped } = require("./abort.js");
-const { OtherCell, RestoredCell, readAnswer } = require("./answer.js");
+const { CopiedCell, OtherCell, readAnswer } = require("./answer.js");
 
 // Upper bounds on how long an unresponsive address delays the client's first lock.
 const WITHIN_MS = 3000;
@@ -25,20 +25,12 @@ const areCopies = (one, other) => one.slice(0, 8) === other.slice(0, 8);
  * @param {string} other
  */
 function twoCells(one, other) {
-  const advice = areCopies(one, other)
-    ? "the cell was restored, so list either the old nodes or the new ones"
-    : "stop the unwanted cell, or make a new client if the cell was replaced";
-  return new OtherCell(`the endpoints belong to two cells, ${one} and ${other}: ${advice}`);
-}
-
-/**
- * @param {string} own the cell to which the client is bound
- * @param {string} other
- */
-function notOwnCell(own, other) {
-  if (!areCopies(own, other)) return twoCells(own, other);
-  return new RestoredCell(`the cell was restored: this client uses cell ${own}, but a node ` +
-    `belongs to cell ${other}, so restart the program or make a new client`);
+  const problem = `the endpoints belong to two cells, ${one} and ${other}`;
+  return areCopies(one, other)
+    ? new CopiedCell(`${problem}: one is a copy, so list only the newer one's nodes, and make a ` +
+      "new client to switch", other)
+    : new OtherCell(
+      `${problem}: stop the unwanted cell, or make a new client if the cell was replaced`);
 }
 
 /** @param {import("./connections.js").Response} response to STATUS, which a proxy may reject */
@@ -81,4 +73,4 @@ async function survey(cell, id) {
   return agreeing;
 }
 
-module.exports = { STATUS, WITHIN_MS, notOwnCell, statusIn, survey };
+module.exports = { STATUS, WITHIN_MS, statusIn, survey, twoCells };

@@ -1,6 +1,7 @@
 """Observers, campaigns and registrations whose endpoints lead to other cells for over 30 s."""
 
 import itertools
+import json
 import shutil
 import time
 
@@ -10,6 +11,7 @@ from cell import RESTORE_NOW, Cell, wait_for
 from cell_fixtures import cell_fixture
 from driver import LANGUAGES, Driver
 from gateway import UNAVAILABLE, Gateway
+from http_api import apis
 from keys_driver import SHORT_TTL_MS
 
 cell = cell_fixture(nodes=1, scope="module")
@@ -41,6 +43,12 @@ class Programs:
         self.observers = [each.observe(name) for each in drivers + self.clients]
         for observer in self.observers:
             observer.next()
+        self._name, self._api = name, api
+        self.leaders = self.standbys = self.registrations = self.calls = []
+
+    def register(self):
+        """Call it once all processes run, because starting them can cost a leader its lease."""
+        name, api = self._name, self._api
         keys = {client: f"workers/{name}/{client.language}" for client in self.clients}
         self.leaders = [client.register(key, "", SHORT_TTL_MS) for client, key in keys.items()]
         for leader in self.leaders:
@@ -48,7 +56,8 @@ class Programs:
         self.standbys = [client.register(key, "") for client, key in keys.items()]
         for key in keys.values():
             api.wait_waiters(key)
-        self.calls = self.observers + self.leaders + self.standbys
+        self.registrations = self.leaders + self.standbys
+        self.calls = self.observers + self.registrations
 
     def route(self, *choices):
         """A choice is a cell, or None for a 503 of the programs' own cell."""
@@ -61,36 +70,60 @@ class Programs:
         self.gateway.rule = rule
 
 
-def test_only_a_restored_copy_ends_registrations_and_any_other_cell_ends_observers(
-        commands, connect_all, api, copy, stray, stack):
-    restored, headerless, unrelated, leaderless = scenes = [
-        Programs(name, stack.enter_context(Gateway(api.address, names_cell=name != "headerless")),
-                 commands, connect_all, api, stack)
-        for name in ("restored", "headerless", "unrelated", "leaderless")]
+def with_late_openings(other):
+    """Only openings reach the programs' own cell, and their leases have expired on arrival."""
+    def rule(step, forward):
+        if step != "open":
+            return forward(other.endpoints)
+        status, body = forward()
+        time.sleep(0.01)
+        return status, json.dumps({**json.loads(body), "validForMs": 1}).encode()
+    return rule
+
+
+def test_only_a_restore_ends_registrations_and_any_other_cell_ends_observers(
+        commands, connect_all, cell, copy, stray, stack):
+    def programs(name, own=cell, names_cell=True):
+        gateway = stack.enter_context(Gateway(own.endpoints, names_cell=names_cell))
+        return Programs(name, gateway, commands, connect_all, apis(own)[0], stack)
+
+    restored, headerless, late, unrelated, older, leaderless = scenes = [
+        programs("restored"), programs("headerless", names_cell=False), programs("late"),
+        programs("unrelated"), programs("older", own=copy), programs("leaderless")]
+    for scene in scenes:
+        scene.register()
     began = time.monotonic()
-    for scene, choices in zip(scenes, ([copy], [copy], [stray], [copy, None])):
-        scene.route(*choices)
+    restored.route(copy)
+    headerless.route(copy)
+    late.gateway.rule = with_late_openings(copy)
+    unrelated.route(stray)
+    older.route(cell)
+    leaderless.route(copy, None)
     for leader in (each for scene in scenes for each in scene.leaders):
         leader.expect_stop_signal()
         leader.finish()
     wait_for(lambda: any(call.is_over for scene in scenes for call in scene.calls), "one fails", 60)
     assert time.monotonic() - began > GIVE_UP_S - 1
 
-    for call in restored.calls + headerless.leaders:
+    for call in restored.registrations + headerless.leaders + late.registrations:
         kind, text = call.reply()
         assert kind in ("unavailable", "failed") and RESTORED in text, (call.driver, kind, text)
     for client in restored.clients:
         assert len(client.warnings("won't campaign again")) == 2
-        assert not client.warnings("unwanted"), client
-    for observer in unrelated.observers + headerless.observers:
+    for observer in (each for scene in scenes if scene != leaderless for each in scene.observers):
         assert "only another cell has responded" in observer.reply().text, observer.driver
-    assert not any(RESTORED in each.reply().text for each in unrelated.observers)
+    for observer in restored.observers + unrelated.observers + older.observers:
+        # The election's observer has had no lease, so it knows no revision of its own cell.
+        assert (RESTORED in observer.reply().text) == (observer.driver in restored.clients)
 
-    for client in unrelated.clients + leaderless.clients:
+    for client in unrelated.clients + older.clients + leaderless.clients:
         wait_for(lambda each=client: each.warnings("will be retried"), "a campaign fails", 60)
-    survivors = unrelated.leaders + unrelated.standbys + leaderless.calls
-    for scene in unrelated, leaderless:
+    for client in restored.clients + older.clients:
+        assert not client.warnings("unwanted"), client
+    assert not any(client.warnings("restored") for client in older.clients)
+    survivors = unrelated.registrations + older.registrations + leaderless.calls
+    for scene in unrelated, older, leaderless:
         scene.gateway.pass_all()
-    for standby in unrelated.standbys + leaderless.standbys:
+    for standby in unrelated.standbys + older.standbys + leaderless.standbys:
         standby.expect_work()
     assert not [(call.driver, call.reply()) for call in survivors if call.is_over]

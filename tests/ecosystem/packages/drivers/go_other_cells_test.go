@@ -17,7 +17,7 @@ func TestOnlyThirtySecondsOfOtherCellsStopACall(t *testing.T) {
 	realNow, realAfterFunc := now, afterFunc
 	defer func() { now, afterFunc = realNow, realAfterFunc }()
 	other := &answerError{cause: &foreignCellError{&Error{"unavailable", "no leader"}}}
-	twin := &answerError{cause: &foreignCellError{&restoredError{}}}
+	twin := &answerError{cause: &foreignCellError{&copyError{isRestore: true}}}
 	own := &answerError{cause: &Error{"unavailable", "no leader"}}
 	proxy := &answerError{cause: errors.New("HTTP 502")}
 	end, begin := errors.New("the call ends"), errors.New("the next call begins")

@@ -40,13 +40,17 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     /** The HTTP status, or 0 if the response shows that a node supports the request's route. */
     final int status;
 
+    /** True if a node has reported that its cell can't serve the request now. */
+    final boolean isOutage;
+
     Unusable(String message) {
-      this(message, 0);
+      this(message, 0, false);
     }
 
-    Unusable(String message, int status) {
+    Unusable(String message, int status, boolean isOutage) {
       super(message);
       this.status = status;
+      this.isOutage = isOutage;
     }
   }
 
@@ -54,15 +58,19 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   static final class Foreign extends Unusable {
     private static final long serialVersionUID = 1;
 
-    /** True if that cell is a restored copy of the client's own. */
+    /** That cell's ID if it is an older or newer copy of the client's own, or else empty. */
+    final String copy;
+
+    /** True if the copy is known to be newer than the client's own cell. */
     final boolean isRestored;
 
     Foreign(String message) {
-      this(message, false);
+      this(message, "", false);
     }
 
-    Foreign(String message, boolean isRestored) {
+    Foreign(String message, String copy, boolean isRestored) {
       super(message);
+      this.copy = copy;
       this.isRestored = isRestored;
     }
   }
@@ -107,7 +115,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
       return this;
     }
     boolean isOutage = HoldfastException.hasCode(error, "unavailable", "resourceExhausted");
-    throw new Unusable(summaryOf(status, text.get()), isOutage ? 0 : status);
+    throw new Unusable(summaryOf(status, text.get()), isOutage ? 0 : status, isOutage);
   }
 
   HoldfastException error() {

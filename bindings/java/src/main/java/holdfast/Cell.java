@@ -27,8 +27,8 @@ final class Cell {
         LockLostException.class, LockedWork.class, LostLockWatch.class, Messages.class,
         Mirror.class, NearbyStart.class, ObserverReads.class, OtherCells.class, Outage.class,
         Pace.class, Race.class, Reads.class, Registration.class, Renewal.class, Request.class,
-        ResponseListener.class, Scheduler.class, Session.class, Survey.class, ThisProcess.class,
-        Transport.class, Txn.class)
+        ResponseListener.class, RestoreCheck.class, Scheduler.class, Session.class, Survey.class,
+        ThisProcess.class, Transport.class, Txn.class)
         .forEach(Class::getNestMembers);
   }
 

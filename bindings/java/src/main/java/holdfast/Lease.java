@@ -120,7 +120,8 @@ final class Lease {
   }
 
   CompletableFuture<Void> confirmCell(Scope caller) {
-    return cell.confirm(Answer.cellOfSession(id), caller);
+    return cell.confirm(Answer.cellOfSession(id), caller)
+        .thenRun(() -> cell.router.restore.noteOwnLease(number));
   }
 
   void closeUnused() {

@@ -10,8 +10,9 @@ import java.util.concurrent.Future;
  * client never switches cells, so after a restore they would otherwise wait for ever.
  */
 final class OtherCells {
-  // A campaign that begins within this time after another one continues that one's count. lead()
-  // retries a campaign that gets no session for 30 s, which fails just before it would fail here.
+  // A campaign that begins within this time after another one continues that one's count. Without
+  // this, the count would never reach 30 s, because lead() starts a new campaign whenever one has
+  // failed to open a session for that long.
   private static final long CAMPAIGN_RESUMES_WITHIN_MS = 5000;
 
   /** The cause of the exception with which a call fails here. */
@@ -27,8 +28,8 @@ final class OtherCells {
   /** A campaign, or one read of an observer. */
   private static final class WaitingCall {
     final Scope scope;
-    // A campaign counts only restored copies of the client's cell. If lead() failed because of an
-    // unrelated cell, the restarted program would accept that cell.
+    // A campaign counts only restores of the client's cell. If lead() failed because of an older
+    // or unrelated cell, the restarted program would accept that cell.
     final boolean isCampaign;
     long failsAtMs = Long.MAX_VALUE;
     Future<?> timer;
@@ -90,7 +91,7 @@ final class OtherCells {
       areResponding = true;
       calls.stream().filter(call -> foreign.isRestored || !call.isCampaign)
           .forEach(call -> call.count(foreign));
-    } else if (error instanceof Answer.Unusable unusable && unusable.status == 0) {
+    } else if (error instanceof Answer.Unusable unusable && unusable.isOutage) {
       onOwnCell(); // it still exists, but may have no leader
     }
   }

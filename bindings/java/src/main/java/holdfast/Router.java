@@ -34,6 +34,8 @@ final class Router {
 
   final OtherCells otherCells = new OtherCells();
 
+  final RestoreCheck restore;
+
   final OutageDelay delay = new OutageDelay();
 
   /** The last attempt's error, cleared by a usable response. */
@@ -57,6 +59,7 @@ final class Router {
     this.endpoints = endpoints;
     outage = new Outage(endpoints);
     hint = new LeaderHint(this, cellId);
+    restore = new RestoreCheck(this, cellId);
     connections = new Connections(credentials, endpoints.get(0), Loop.HTTP, Loop.MAIN, hint);
     batcher = new Batcher(connections);
   }
@@ -205,16 +208,18 @@ final class Router {
     attempt.miss();
   }
 
-  void onFailure(Attempt attempt, Throwable error, Connections pool) {
-    if (error == Attempt.HUNG_UP) {
+  void onFailure(Attempt attempt, Throwable failure, Connections pool) {
+    if (failure == Attempt.HUNG_UP) {
       return;
     }
+    Throwable error = restore.explain(failure);
     outage.noteError(attempt.target, error);
     hint.dropIfAt(attempt.target);
     otherCells.onFailure(error);
     if (error instanceof Answer.Foreign || mayBeOtherCell(attempt, error)) {
       pool.closeIdle(); // a load balancer may route a new connection to another node
     }
+    restore.onFailure(attempt.target, error);
     if (attempt.isHinted && !Transport.lacksDescriptors(error)) {
       return;
     }

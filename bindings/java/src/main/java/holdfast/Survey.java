@@ -13,7 +13,7 @@ import java.util.concurrent.CompletableFuture;
  */
 final class Survey {
   // Upper bounds on how long an unresponsive address delays the client's first lock.
-  private static final long WITHIN_MS = 3000;
+  static final long WITHIN_MS = 3000;
   // Applies once a node reports at least as many members as the client has addresses.
   private static final long WITH_MEMBERS_MS = 1000;
   // Applies once a majority of the addresses have reported the expected cell.
@@ -55,16 +55,12 @@ final class Survey {
 
   /** Returns the failure of a client that is bound to the cell `own`, and has reached the other. */
   static Answer.Foreign notOwnCell(String own, String other) {
-    if (!areCopies(own, other)) {
-      return new Answer.Foreign(twoCells(own, other));
-    }
-    return new Answer.Foreign("the cell was restored: this client uses cell " + own + ", but a node"
-        + " belongs to cell " + other + ", so restart the program or make a new client", true);
+    return new Answer.Foreign(twoCells(own, other), areCopies(own, other) ? other : "", false);
   }
 
   private static String twoCells(String one, String other) {
     String advice = areCopies(one, other)
-        ? "the cell was restored, so list either the old nodes or the new ones"
+        ? "one is a copy, so list only the newer one's nodes, and make a new client to switch"
         : "stop the unwanted cell, or make a new client if the cell was replaced";
     return "the endpoints belong to two cells, " + one + " and " + other + ": " + advice;
   }
