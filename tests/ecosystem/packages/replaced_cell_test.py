@@ -37,6 +37,11 @@ class Programs:
     registrations of one key. The standby's lease outlasts the test."""
 
     def __init__(self, name, gateway, commands, connect_all, api, stack):
+        def until_rerouted(_, forward):
+            """A long poll that outlived the route could still bring a standby its grant."""
+            response = forward()
+            return response if gateway.rule is until_rerouted else None
+        gateway.rule = until_rerouted
         self.gateway, self.clients = gateway, connect_all(gateway.address)
         drivers = [stack.enter_context(Driver(commands(language)[0], gateway.address))
                    for language in LANGUAGES]
@@ -105,7 +110,9 @@ def test_only_a_restore_ends_registrations_and_any_other_cell_ends_observers(
     wait_for(lambda: any(call.is_over for scene in scenes for call in scene.calls), "one fails", 60)
     assert time.monotonic() - began > GIVE_UP_S - 1
 
-    for call in restored.registrations + headerless.leaders + late.registrations:
+    # The late openings of a leader must not reset the count of its client's standby.
+    for call in restored.registrations + headerless.leaders + late.standbys:
+        wait_for(lambda each=call: each.is_over, f"call {call.id} of {call.driver} fails", 90)
         kind, text = call.reply()
         assert kind in ("unavailable", "failed") and RESTORED in text, (call.driver, kind, text)
     for client in restored.clients:
