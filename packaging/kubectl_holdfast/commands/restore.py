@@ -275,12 +275,13 @@ class Restore(Maintenance):
         if not self._progress.holders_stopped:
             require_covered((holder for each in found.values() for holder in each.holders),
                             self._progress.longest_ttl_s)
-            # The volume that an earlier run has read may be unreadable now.
+        stage = self._deployment.wait("the source to be checked",
+                                      lambda: self._source.choose_stage(self.volumes, found))
+        if not self._progress.holders_stopped:  # a volume that was readable may no longer be
             require_covered([Delay("a lease that an earlier run has found",
                                    self._progress.needed_ttl_s * 1000)],
                             self._progress.longest_ttl_s)
-        return self._deployment.wait("the source to be checked",
-                                     lambda: self._source.choose_stage(self.volumes, found))
+        return stage
 
     def _read_volumes(self, view: View | None) -> dict[Volume, Contents]:
         """A leader's volume suffices: the others could add only leases that have expired or been
