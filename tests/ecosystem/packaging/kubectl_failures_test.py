@@ -186,8 +186,9 @@ def test_after_a_refusal_status_suggests_only_commands_that_get_further(operator
     assert "no volume has usable data" in last_line(operator, "recover --longest-ttl 1s --yes")
     assert advice() == ["restore", "abort"]
 
-    assert operator.interrupt(RESTORE, reaches(operator, "generating"))
-    assert advice() == [RESTORE, "abort"]
+    restore = RESTORE + " --holders-stopped"  # the lease of 15 minutes still counts
+    assert operator.interrupt(restore, reaches(operator, "generating"))
+    assert advice() == [restore, "abort"]
 
 
 def test_a_pod_that_an_update_kept_from_starting_is_blamed_on_the_manifest(operator):
