@@ -67,14 +67,16 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   check();
 }
 
-// Counts a renewal that extend() deferred, once the lease's list of holds has arrived. It does so
-// even if the list is truncated: checking each omitted hold could outlast the lease.
-void extend_checked(CoreState& s, const Check& check, const LeaseInfo& lease, Effects& fx) {
+// Counts a renewal that extend() deferred, if no hold is in doubt any more. Otherwise, `retries`
+// renews again at once, so that checking a lease with very many holds doesn't outlast it.
+void extend_checked(CoreState& s, const Check& check, bool retries, Effects& fx) {
   const Doubt& first = check.doubts.front();
   Session* session = s.sessions.find_alive(first.hold->session());
   if (!check.renewal || session == nullptr || session->is_suspended) return;
-  const bool is_cut = lease.holds.size() < lease.hold_count;
-  if (!is_cut && !s.holds.doubts(session->id, {{}, first.losses}, *check.renewal).empty()) return;
+  if (!s.holds.doubts(session->id, {{}, first.losses}, *check.renewal).empty()) {
+    if (retries) s.sessions.on_unanswered(*session, s.now);
+    return;
+  }
   if (!count_renewal(s, *session, *check.renewal, fx)) return;
   fx.session_events.push_back({session->id, DeadlineMoved{session->deadline}});
 }
@@ -156,14 +158,19 @@ void on_unanswered(CoreState& s, Op& op, base::Instant again) {
 }
 
 void on_checked(CoreState& s, Op& op, const Response& response, Effects& fx) {
-  const std::vector<Doubt>& doubts = op.find<Check>()->doubts;
+  const Check& check = *op.find<Check>();
+  const std::vector<Doubt>& doubts = check.doubts;
   if (const auto* verified = std::get_if<Verified>(&response)) {
     s.holds.settle(doubts.front(), verified->valid, fx);
+    extend_checked(s, check, /*retries=*/true, fx);
   } else if (const auto* lease = std::get_if<LeaseInfo>(&response)) {
-    for (const Doubt& doubt : s.holds.compare(doubts, *lease, fx)) {
-      check_holds(s, VerifyRequest{doubt.hold->facts.lock, doubt.token}, {.doubts = {doubt}});
+    // The holds that a truncated list omits are verified singly. The last takes the renewal over.
+    const std::vector<Doubt> omitted = s.holds.compare(doubts, *lease, fx);
+    for (const Doubt& doubt : omitted) {
+      check_holds(s, VerifyRequest{doubt.hold->facts.lock, doubt.token},
+                  {{doubt}, &doubt == &omitted.back() ? check.renewal : std::nullopt});
     }
-    extend_checked(s, *op.find<Check>(), *lease, fx);
+    if (omitted.empty()) extend_checked(s, check, /*retries=*/false, fx);
   }
   Session* session = s.sessions.find_alive(doubts.front().hold->session());
   if (session != nullptr && session->is_suspended) {
