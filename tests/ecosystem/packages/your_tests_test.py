@@ -48,7 +48,7 @@ def test_the_script_passes_the_status_on_and_leaves_nothing(run, tmp_path):
 def test_cpp(run, tmp_path):
     save("cmake", tmp_path / "CMakeLists.txt")
     save("cpp", tmp_path / "loss_test.cc")
-    assert "0 tests failed out of 1" in run("export CMAKE_GENERATOR=Ninja; " + shown("ctest"))
+    assert "100% tests passed out of 1" in run("export CMAKE_GENERATOR=Ninja; " + shown("ctest"))
     assert subprocess.run([tmp_path / "build/loss_test"], check=False).returncode == 2
 
 

@@ -23,9 +23,9 @@ def fixture_forced(cell, name):
 def is_free(other, name):
     lock = other.lock(name)
     grant = lock.acquire(blocking=False)
-    if grant is not None:
+    if grant:
         lock.release()
-    return grant is not None
+    return bool(grant)
 
 
 def test_the_program_lets_go_and_learns_of_its_loss(forced, other, name):
