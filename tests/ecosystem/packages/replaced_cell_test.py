@@ -1,6 +1,5 @@
 """Observers, campaigns and registrations whose endpoints lead to other cells for over 30 s."""
 
-import itertools
 import json
 import shutil
 import time
@@ -64,15 +63,18 @@ class Programs:
         self.registrations = self.leaders + self.standbys
         self.calls = self.observers + self.registrations
 
-    def route(self, *choices):
-        """A choice is a cell, or None for a 503 of the programs' own cell."""
-        turns = itertools.cycle(choices)
+    def route(self, other):
+        self.gateway.rule = lambda _, forward: forward(other.endpoints)
 
-        def rule(_, forward):
-            if other := next(turns):
-                return forward(other.endpoints)
-            return UNAVAILABLE
-        self.gateway.rule = rule
+
+def between_outages(other):
+    """The other cell responds for 8 s, and then the programs' own for 20 s, with 503. That is long
+    enough for every call to retry. Taking turns by request could show one call only the other."""
+    began = time.monotonic()
+
+    def rule(_, forward):
+        return forward(other.endpoints) if (time.monotonic() - began) % 28 < 8 else UNAVAILABLE
+    return rule
 
 
 def with_late_openings(other):
@@ -103,7 +105,7 @@ def test_only_a_restore_ends_registrations_and_any_other_cell_ends_observers(
     late.gateway.rule = with_late_openings(copy)
     unrelated.route(stray)
     older.route(cell)
-    leaderless.route(copy, None)
+    leaderless.gateway.rule = between_outages(copy)
     for leader in (each for scene in scenes for each in scene.leaders):
         leader.expect_stop_signal()
         leader.finish()
