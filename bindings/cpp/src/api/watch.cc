@@ -313,7 +313,7 @@ std::optional<Event> WatchState::next(std::optional<nanoseconds> timeout) {
   const auto due = [this] { return !queue.empty() || over; };
   if (!timeout || *timeout > nanoseconds::max() / 2) {  // the sum with the clock would overflow
     changed.wait(lock, due);
-  } else if (!changed.wait_for(lock, *timeout, due)) {
+  } else if (!changed.wait_for(lock, std::max(*timeout, nanoseconds::zero()), due)) {
     return std::nullopt;
   }
   if (queue.empty()) {
