@@ -2,11 +2,10 @@
 
 import itertools
 import json
-import shutil
 
 import pytest
 
-from cell import RESTORE_NOW, Cell, own_address, wait_for
+from cell import Cell, own_address, wait_for
 from cell_fixtures import cell_fixture
 from driver import Driver
 from gateway import Gateway
@@ -86,14 +85,9 @@ def test_a_balancer_may_give_each_connection_to_another_cell(outcomes, client, c
 
 
 def test_a_restored_cell_needs_no_new_item_but_is_still_refused_beside_the_old_one(
-        probe, client, cell, item, stack, tmp_path):
-    restored = stack.enter_context(Cell(nodes=1, start=False))
-    cell.change("snapshot", "save", tmp_path / "cell.hf")
-    cell.change(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
-                "--cluster", restored.founders)
-    shutil.copytree(tmp_path / "new", restored.nodes[1].data_dir, dirs_exist_ok=True)
-    restored.start()
-    restored.wait_leader()
+        probe, client, cell, item, stack):
+    restored = stack.enter_context(Cell(nodes=1))
+    restored.restore(cell.save_backup())
     assert restored.status()["cell"] not in item
     (alone, both), _ = probe([(OK, f"{restored.endpoints},{item}", "", "", ""),
                               (OK, f"{restored.endpoints},{cell.endpoints},{item}", "", "", "")])

@@ -1,12 +1,11 @@
 """Observers, campaigns and registrations whose endpoints lead to other cells for over 30 s."""
 
 import json
-import shutil
 import time
 
 import pytest
 
-from cell import RESTORE_NOW, Cell, wait_for
+from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
 from driver import LANGUAGES, Driver
 from gateway import UNAVAILABLE, Gateway
@@ -20,14 +19,9 @@ RESTORED = "the cell was restored"
 
 
 @pytest.fixture(name="copy")
-def fixture_copy(cell, stack, tmp_path):
-    copy = stack.enter_context(Cell(nodes=1, start=False))
-    cell.change("snapshot", "save", tmp_path / "cell.hf")
-    cell.change(*RESTORE_NOW, tmp_path / "cell.hf", "--data-dir", tmp_path / "new",
-                "--cluster", copy.founders)
-    shutil.copytree(tmp_path / "new", copy.nodes[1].data_dir, dirs_exist_ok=True)
-    copy.start()
-    copy.wait_leader()
+def fixture_copy(cell, stack):
+    copy = stack.enter_context(Cell(nodes=1))
+    copy.restore(cell.save_backup())
     return copy
 
 
