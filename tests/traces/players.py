@@ -3,26 +3,35 @@
 A player reads one JSON command per line. It runs the client until nothing is left to do at that
 virtual time, and prints one line: a JSON list of reports, each with `action` and `atMs`.
 
-    `do`      fields                          the player
-    connect   endpoints, hosts                replaces its client, and sets the clock to 0
-    confirm   cell                            starts the survey that binds the client to this cell
-    start     requests                        starts these requests together, below the public API
-    lock      names, ttlMs                    calls the public API for each name
-    session   name, ttlMs                     opens a lease as the low-level Session does
-    release   name                            releases the grant of that call
-    leader    name, election                  reads that election's leader with the public API
-    cancel    name                            cancels that request or call
-    respond   id, status, cell, leader, body  delivers the response to an attempt
-    fail      id, error                       fails an attempt with one of the README's causes
-    close                                     starts to close the client
-    advance   toMs                            runs the timers up to and including this time
+    `do`       fields                      the player
+    connect    endpoints, hosts            replaces its client, and sets the clock to 0
+    confirm    cell                        starts the survey that binds the client to this cell
+    start      requests                    starts these requests in order, below the public API
+    lock       names, ttlMs                calls the public API for each name
+    release    name                        releases the grant of that call
+    leader     name, election              reads that election's leader with the public API
+    cancel     name                        cancels that request or call
+    close                                  starts to close the client
+    rotate                                 gives the client new TLS files, and reviews its streams
+    resolve    hosts                       delivers new results of DNS lookups
+    advance    toMs                        runs the timers up to and including this time
+    connected  stream                      reports that a dial has its TCP connection
+    receive    stream, message             delivers one message, as text
+    bytes      stream                      reports that a part of a message has arrived
+    refuse     stream, status, cell, body  ends a dial with this HTTP response instead of an upgrade
+    fail       stream, error               ends a connection with "reset" or "tls"
 
-    `action`    fields
-    send        id, host, method, path, body
-    hang up     id
-    close idle
-    finish      name, result
-    lose        name
+    `action`  fields
+    dial      stream, host                 the player numbers the streams
+    send      stream, message
+    close     stream                       ignored after `refuse` or `fail`
+    finish    name, result
+    lose      name
+
+Each of the `requests` has a name, kind, path, ttlMs, waitMs and padding. A `read` is a GET. Other
+kinds are POSTs of a change whose `reason` has `padding` characters. An `open` is sent as a
+session's opening is, and a `renew` as a renewal. The result is "ok", the code of a node's
+rejection, or "failed". For the public API it is "ok" or "failed".
 """
 
 import json
