@@ -47,8 +47,10 @@ dependencies:
   - procps-ng>=4.0
   - prometheus_client>=0.16
   - pytest>=7.2
+  - websockets>=10.4
   - setuptools>=66
   - strace>=6.1
   - util-linux>=2.38
+  - websockets>=10.4
   - xz>=5.4
   - zsh>=5.9

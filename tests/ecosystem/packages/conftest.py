@@ -138,7 +138,7 @@ def fixture_follower_first(cell):
 @pytest.fixture(name="new_gateway")
 def fixture_new_gateway(cell, stack):
     """new_gateway(): one in front of a follower."""
-    return lambda: stack.enter_context(Gateway(apis(cell)[-1].address, names_cell=True))
+    return lambda: stack.enter_context(Gateway(apis(cell)[-1].address))
 
 
 @pytest.fixture(name="gateway")

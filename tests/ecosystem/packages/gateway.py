@@ -1,24 +1,25 @@
-"""An HTTP proxy whose test decides what becomes of each request."""
+"""A proxy that terminates the clients' streams, and whose test decides on each request."""
 
 import _thread
+import asyncio
 import collections
-import concurrent.futures
 import contextlib
 import dataclasses
-import functools
 import http.client
-import http.server
 import json
+import socket
 import threading
 import time
 import urllib.parse
 
+from websockets.exceptions import ProtocolError
+
 from cell import own_address, wait_for
 from driver import PATIENCE_S
+from websocket_peer import Peer
 
 BATCH = "/v1/renew"
-CHANGES = "/v1/batch"
-VERBS = "acquire", "release"
+STREAM = "/v1/stream"
 UNAVAILABLE = 503, b'{"error":{"code":"unavailable","message":"no leader is known"}}'
 
 
@@ -28,41 +29,24 @@ class Change:
     session: str
     verb: str
     body: dict  # without waitMs
-    is_batched: bool = dataclasses.field(compare=False)
     wait_ms: int = dataclasses.field(compare=False)
-    arrived: float = dataclasses.field(compare=False, default_factory=time.monotonic)
 
-    @property
-    def lock(self):
-        return self.body.get("lock") or self.body["locks"][0]["name"]
-
-
-def changes_in(path, body):
-    if path == CHANGES:
-        items = json.loads(body)["changes"]
-    elif (words := path.split("/"))[-1] in VERBS:
-        items = [{"session": words[-2], words[-1]: json.loads(body)}]
-    else:
-        return []
-    return [Change(item["session"], verb,
-                   {name: value for name, value in item[verb].items() if name != "waitMs"},
-                   is_batched=path == CHANGES, wait_ms=item[verb].get("waitMs", 0))
-            for item in items for verb in VERBS if verb in item]
-
-
-def results_in(answer):
-    assert answer[0] == 200, answer
-    return json.loads(answer[1])["results"]
-
-
-def with_results(results):
-    return 200, json.dumps({"results": results}).encode()
+    @classmethod
+    def of(cls, request):
+        body = json.loads(request.body)
+        return cls(request.session, request.route, body, body.pop("waitMs", 0))
 
 
 @dataclasses.dataclass
 class Request:
+    method: str
     path: str
     body: bytes
+
+    @property
+    def step(self):
+        last = self.path.rpartition("/")[2]
+        return "DELETE" if self.method == "DELETE" else "open" if last == "sessions" else last
 
     @property
     def route(self):
@@ -88,131 +72,149 @@ class Request:
 
 
 class SlowLink:
-    """Responses share its bandwidth."""
-
-    PIECE_BYTES = 4096
+    """All streams of a gateway share its bandwidth, in each direction."""
 
     def __init__(self, bytes_per_s):
-        self._bytes_per_s, self._free_at, self._mutex = bytes_per_s, 0, threading.Lock()
+        self._bytes_per_s, self._free_at = bytes_per_s, collections.defaultdict(float)
 
-    def send(self, data, to):
-        for first in range(0, len(data), self.PIECE_BYTES):
-            piece = data[first:first + self.PIECE_BYTES]
-            with self._mutex:
-                now = time.monotonic()
-                self._free_at = max(self._free_at, now) + len(piece) / self._bytes_per_s
-                delay = self._free_at - now
-            time.sleep(delay)
-            to.write(piece)
+    async def carry(self, byte_count, direction):
+        now = time.monotonic()
+        free_at = max(self._free_at[direction], now) + byte_count / self._bytes_per_s
+        self._free_at[direction] = free_at
+        await asyncio.sleep(free_at - now)
 
 
-class Refused(Exception):
-    """The node has rejected a batch as a whole. The argument is its response."""
+class Gateway:
+    """`rule(step, forward)` runs in its own thread for each request. It returns a status and a
+    body, or None to close the request's stream. The step is open, DELETE or the end of the path.
+    forward() returns the node's response, and takes another node too. `batch_rule`, if it is set,
+    decides in its place for POST /v1/renew.
 
+    Pings and the node's states pass whatever the rules do, so to a client, a rule that blocks is
+    a slow node. For an unresponsive one, see freeze(), forget_connections() and `withholds_states`.
 
-def decide_each(rule, items, forward):
-    """Applies a rule to each change of a batch, concurrently, as if each had come alone. The batch
-    is as late as its latest change, and shares the fate of one that is lost or gets a proxy's
-    error page."""
-    def forward_one(item, *node):
-        answer = forward(*node, body=json.dumps({"changes": [item]}))
-        if answer[0] != 200:
-            raise Refused(answer)
-        (result,) = results_in(answer)
-        return result["status"], json.dumps(result["body"]).encode()
-
-    def decide(item, decision):
-        try:
-            (verb,) = item.keys() & VERBS
-            decision.set_result(rule(verb, functools.partial(forward_one, item)))
-        except Exception as error:
-            decision.set_exception(error)
-
-    decisions, results = [concurrent.futures.Future() for _ in items], []
-    for each in zip(items, decisions):
-        _thread.start_new_thread(decide, each)
-    for decision in decisions:
-        try:
-            if (answer := decision.result()) is None:
-                return None
-            results.append({"status": answer[0], "body": json.loads(answer[1])})
-        except Refused as refused:
-            return refused.args[0]
-        except json.JSONDecodeError:
-            return answer
-    return with_results(results)
-
-
-class Gateway(http.server.ThreadingHTTPServer):
-    """`rule(step, forward)` returns a status and a body, or None to hang up. The step is open,
-    DELETE or the end of the path. forward() gives the node's answer; it takes another node too.
-    `batch_rule`, if it is set, decides in its place for POST /v1/renew. Unless
-    `names_cell` is set, it drops the header Holdfast-Cell, as some proxies do.
-
-    `rule` decides on each change of a POST /v1/batch separately, and `steps` lists each of them.
-    `change_rule(changes, forward)`, if it is set, decides in its place for whole requests with
-    acquires or releases. `leaders` translates the header Holdfast-Leader, which is dropped if its
-    address isn't a key. `tls` has an SSLContext or None for the clients, and one for the node.
-
-    `page_limits` shortens the pages of the routes that are its keys. `link` is None or a SlowLink.
+    It fails its test if a client has violated the protocol.
     """
 
-    request_queue_size = 1024
-
-    def __init__(self, node, names_cell=False, tls=None):
-        super().__init__((own_address(), 0), Handler)
-        self.node, self.address = node, "{}:{}".format(*self.server_address)
+    def __init__(self, node, tls=None):
+        """`tls` has an SSLContext or None for the clients, and one for the node."""
+        listener = socket.create_server((own_address(), 0))
+        self.node, self.address = node, "{}:{}".format(*listener.getsockname())
+        self.tls = tls or (None, None)
         self.pass_all()
-        self.batch_rule = self.change_rule = None
-        self.names_cell, self.leaders, self.tls = names_cell, {}, tls
-        self.steps, self.paths = [], []
-        self.changes, self.batches, self.requests = [], [], []
-        self.page_limits, self.link = {}, None
-        self.connections = []  # all that it has accepted
-        self.last_paths = {}  # by connection
-        self.forgotten = set()
+        self.batch_rule = None
+        self.rejection = None  # the status and the body with which it rejects new streams
+        self.withholds_states = False
+        self.state_changes = {}  # see set_state()
+        self.detours = []  # see route()
+        self.page_limits = {}  # the most items of a page, by route
+        self.link = None  # a SlowLink
+        self.fragment_bytes = None  # see Peer.send()
+
+        self.steps, self.paths, self.changes, self.requests = [], [], [], []
+        self.connections = []  # a Stream for each that it has accepted
+        self.violations = []
         self.serving = threading.local()  # has the calling rule's `request` and `connection`
-        self._idle = collections.defaultdict(list)  # connections, by node
         self.closed = threading.Event()
-        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+        self.is_running = asyncio.Event()
+        self.is_running.set()
+        self._idle = collections.defaultdict(list)  # connections, by node
+        self._loop, self._has_ended = asyncio.new_event_loop(), asyncio.Event()
+        self._thread = threading.Thread(
+            target=self._loop.run_until_complete, args=[self._serve(listener)], daemon=True)
+        self._thread.start()
+
+    def __enter__(self):
+        return self
 
     def __exit__(self, *_):
         self.closed.set()
-        self.shutdown()
-        self.server_close()
+        self.in_loop(self._has_ended.set)
+        self._thread.join()
+        self._loop.close()
+        assert not self.violations, self.violations
 
     def hang(self, *_):
-        """A rule that never answers."""
+        """A rule that never responds."""
         self.closed.wait()
 
     def requests_to(self, route):
         return [each for each in self.requests if each.route == route]
 
+    def pending(self, route):
+        """The requests that have no response yet, and that their client hasn't cancelled."""
+        return [each for stream in self.streams for each in list(stream.pending.values())
+                if each.route == route]
+
+    @property
+    def streams(self):
+        """Those that are open."""
+        return [each for each in self.connections if each.is_open]
+
     def intercept(self, route, rule):
         """rule(request, forward) decides on the requests of this route, and all others pass."""
         def decide(_, forward):
-            request = getattr(self.serving, "request", None)  # a batch's changes have none
-            return rule(request, forward) if request and request.route == route else forward()
+            request = self.serving.request
+            return rule(request, forward) if request.route == route else forward()
         self.rule = decide
 
     def pass_all(self):
         self.rule = lambda step, forward: forward()
 
+    def set_state(self, **changes):
+        """Reports the node's state with these changes from now on, such as leader=0."""
+        self.state_changes = changes
+        for stream in self.streams:
+            stream.set_state()
+
+    def freeze(self):
+        """Like a paused node, it accepts connections, but reads and writes nothing until thaw()."""
+        self.in_loop(self.is_running.clear)
+
+    def thaw(self):
+        self.in_loop(self.is_running.set)
+
     def forget_connections(self):
         """The open connections go silent, as after a firewall's failover. New ones work."""
-        self.forgotten = set(self.connections)
+        for stream in self.connections:
+            stream.is_forgotten = True
 
-    def get_request(self):
-        connection, peer = super().get_request()
-        if self.tls and self.tls[0]:
-            connection = self.tls[0].wrap_socket(connection, server_side=True,
-                                                 do_handshake_on_connect=False)
-        return connection, peer
+    def route(self, *nodes):
+        """Closes all streams. The next ones lead to these nodes, and all later ones to the last."""
+        def reroute():
+            *self.detours, self.node = nodes
+            for stream in self.connections:
+                stream.close()
+            is_done.set()
+        is_done = threading.Event()
+        self.in_loop(reroute)
+        is_done.wait()
+
+    def in_loop(self, function, *args):
+        with contextlib.suppress(RuntimeError):  # a rule may outlive the loop
+            self._loop.call_soon_threadsafe(function, *args)
+
+    def record(self, request):
+        self.steps.append(request.step)
+        self.paths.append(request.path)
+        self.requests.append(request)
+        if request.route in ("acquire", "release"):
+            self.changes.append(Change.of(request))
+
+    def send(self, node, request):
+        """Returns the status, the body and the node's cell. This uses plain HTTP, so a rule can
+        forward a request after its stream has closed."""
+        limit = self.page_limits.get(request.route)
+        with self._connect(node) as to:
+            to.request(request.method, request.with_limit(limit) if limit else request.path,
+                       request.body, {"Content-Type": "application/json"})
+            response = to.getresponse()
+            return response.status, response.read(), response.headers["Holdfast-Cell"]
 
     @contextlib.contextmanager
-    def connect(self, node):
+    def _connect(self, node):
         """Only TLS connections are reused, because a handshake for each request is too slow."""
-        if not self.tls:
+        if not self.tls[1]:
             with contextlib.closing(http.client.HTTPConnection(node, timeout=60)) as connection:
                 yield connection
             return
@@ -223,78 +225,155 @@ class Gateway(http.server.ThreadingHTTPServer):
         yield connection
         self._idle[node].append(connection)
 
-    def verify_request(self, request, _):
-        self.connections.append(request)
-        return True
+    async def _serve(self, listener):
+        def accept(reader, writer):
+            self.connections.append(Stream(self, reader, writer))
+        server = await asyncio.start_server(accept, sock=listener, ssl=self.tls[0], backlog=1024)
+        await self._has_ended.wait()
+        server.close()
+        await asyncio.sleep(0)  # a task that hasn't started wouldn't close its connection
+        tasks = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
 
-    def process_request(self, request, client_address):
-        """Thread.start() waits until the thread runs. On a busy machine that would delay a burst of
-        connections by seconds."""
-        _thread.start_new_thread(self.process_request_thread, (request, client_address))
 
-    def handle_error(self, *_):
-        """Clients hang up on the tries that they need no more."""
+class Stream:
+    """A client's connection, and the gateway's own stream to the node, which only carries pings
+    and states. The public methods may be called from any thread."""
 
+    def __init__(self, gateway, reader, writer):
+        self.gateway = gateway
+        self.node = gateway.detours.pop(0) if gateway.detours else gateway.node
+        self.is_open = self.is_forgotten = False
+        self.pending, self.pings = {}, 0  # the requests by ID, and the count of `0 PING`
+        self.peer = Peer.server(reader, writer, self._pace)
+        self._state, self._state_changes = None, {}
+        self._upstream = None
+        self._tasks = [asyncio.create_task(self._until_closed(self._serve))]
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
+    def set_state(self, **changes):
+        """As Gateway.set_state(), for this stream alone."""
+        self._state_changes |= changes
+        self.gateway.in_loop(self._send_state)
 
-    def answer(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        last = self.path.rpartition("/")[2]
-        step = "DELETE" if self.command == "DELETE" else "open" if last == "sessions" else last
-        changes = changes_in(self.path, body)
-        self.server.steps += [change.verb for change in changes] or [step]
-        self.server.paths.append(self.path)
-        self.server.last_paths[self.connection] = self.path
-        self.server.serving.connection = self.connection
-        request = self.server.serving.request = Request(self.path, body)
-        limit = self.server.page_limits.get(request.route)
-        path = request.with_limit(limit) if limit else self.path
-        self.server.requests.append(request)
-        self.server.changes += changes
-        if self.path == CHANGES:
-            self.server.batches.append(changes)
-        cell = leader = None  # according to the node that responded last
-        rule = (self.path == BATCH and self.server.batch_rule) or self.server.rule
-        change_rule = self.server.change_rule
-        if self.connection in self.server.forgotten:
-            rule, change_rule = self.server.hang, None
+    def close(self):
+        self.gateway.in_loop(self._close)
 
-        def forward(node=self.server.node, body=body):
-            nonlocal cell, leader
-            with self.server.connect(node) as to:
-                to.request(self.command, path, body, {"Content-Type": "application/json"})
-                response = to.getresponse()
-                cell = response.headers["Holdfast-Cell"]
-                leader = self.server.leaders.get(response.headers["Holdfast-Leader"])
-                return response.status, response.read()
-        if changes and change_rule:
-            answer = change_rule(changes, forward)
-        elif self.path == CHANGES:
-            answer = decide_each(rule, json.loads(body)["changes"], forward)
-        else:
-            answer = rule(step, forward)
-        if answer is None:
-            self.close_connection = True
+    def send_close_frame(self, code):
+        """As a proxy does before it restarts. It then waits for the client."""
+        def send():
+            self.peer.protocol.send_close(code, "the proxy is restarting")
+            self.peer.flush()
+        self.gateway.in_loop(send)
+
+    def _close(self):
+        self.is_open = False
+        for task in self._tasks:
+            task.cancel()
+        for peer in filter(None, [self.peer, self._upstream]):
+            peer.close()
+
+    async def _pace(self, byte_count, is_input):
+        await self.gateway.is_running.wait()
+        if self.is_forgotten:
+            await asyncio.Future()
+        if self.gateway.link:
+            await self.gateway.link.carry(byte_count, is_input)
+
+    async def _until_closed(self, work):
+        try:
+            await work()
+        except (ProtocolError, ValueError) as error:
+            self.gateway.violations.append(error)
+        except (EOFError, OSError):
+            pass
+        finally:
+            self._close()
+
+    async def _serve(self):
+        opening = await self.peer.next_event()
+        acceptance = self.peer.protocol.accept(opening)
+        if acceptance.status_code != 101 or not opening.path.endswith(STREAM):
+            raise ProtocolError(f"{opening}: {acceptance.body}")
+        if self.gateway.rejection:
+            self._reject(*self.gateway.rejection)
             return
-        self.send_response(answer[0])
-        self.send_header("Content-Length", str(len(answer[1])))
-        if cell and self.server.names_cell:
-            self.send_header("Holdfast-Cell", cell)
-        if leader:
-            self.send_header("Holdfast-Leader", leader)
-        self.end_headers()
-        if self.server.link:
-            self.server.link.send(answer[1], self.wfile)
+        self._upstream = await Peer.client(self.node, STREAM, self.gateway.tls[1])
+        response = await self._upstream.next_event()
+        if response.status_code != 101:
+            self._reject(response.status_code, response.body, response.headers.get("Holdfast-Cell"))
+            return
+        self.peer.protocol.send_response(acceptance)
+        self.peer.flush()
+        self.is_open = True
+        self._tasks.append(asyncio.create_task(self._until_closed(self._relay_states)))
+        while True:
+            self._dispatch(await self.peer.receive())
+
+    def _reject(self, status, body, cell=None):
+        named = f"Holdfast-Cell: {cell}\r\n" if cell else ""
+        self.peer.write(f"HTTP/1.1 {status} Rejected\r\nContent-Length: {len(body)}\r\n"
+                        f"{named}Connection: close\r\n\r\n".encode() + body)
+
+    async def _relay_states(self):
+        while True:
+            self._state = json.loads((await self._upstream.receive()).removeprefix(b"0 200\n"))
+            self._send_state()
+
+    def _send_state(self, **changes):
+        if self._state and not self.gateway.withholds_states:
+            state = self._state | self.gateway.state_changes | self._state_changes | changes
+            self._send(0, 200, json.dumps(state).encode())
+
+    def _send(self, number, status, body):
+        if self.is_open:
+            self.peer.send(b"%d %d\n%b" % (number, status, body), self.gateway.fragment_bytes)
+
+    def _dispatch(self, message):
+        line, body = message.split(b"\n", 1)
+        match line.decode().split(" "):
+            case ["0", "PING"]:
+                self.pings += 1
+                self._upstream.send(message)
+            case [number, "CANCEL"]:
+                self.pending.pop(int(number), None)
+            case [number, method, path] if int(number) > 0 and int(number) not in self.pending:
+                request = self.pending[int(number)] = Request(method, path, body)
+                self.gateway.record(request)
+                rule = (path == BATCH and self.gateway.batch_rule) or self.gateway.rule
+                # Thread.start() waits until the thread runs, which takes long on a busy machine.
+                _thread.start_new_thread(self._decide, (rule, int(number), request))
+            case _:
+                raise ProtocolError(f"an invalid line, or a pending request's ID: {line}")
+
+    def _decide(self, rule, number, request):
+        self.gateway.serving.request, self.gateway.serving.connection = request, self
+        response = other_cell = None
+
+        def forward(node=self.node):
+            nonlocal other_cell
+            status, body, cell = self.gateway.send(node, request)
+            other_cell = cell if node != self.node and cell != self._state["cell"] else None
+            return status, body
+        try:
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                response = rule(request.step, forward)
+        finally:
+            self.gateway.in_loop(self._respond, number, request, response, other_cell)
+
+    def _respond(self, number, request, response, other_cell):
+        if self.pending.get(number) is not request:
+            return
+        del self.pending[number]
+        if response is None:
+            self._close()
+        elif other_cell:
+            self._send_state(cell=other_cell)
+            self._send(number, *response)
+            self._send_state()
         else:
-            self.wfile.write(answer[1])
-
-    do_GET = do_POST = do_DELETE = answer
-
-    def log_message(self, *_):
-        pass
+            self._send(number, *response)
 
 
 class Delay:
@@ -339,9 +418,5 @@ class Delay:
 
 
 def in_front_of(cell, stack, tls=None):
-    """A gateway for each node, by the node's ID. Each names the leader by its gateway."""
-    gateways = {i: stack.enter_context(Gateway(node.address, names_cell=True, tls=tls))
-                for i, node in cell.nodes.items()}
-    for gateway in gateways.values():
-        gateway.leaders = {each.node: each.address for each in gateways.values()}
-    return gateways
+    """A gateway for each node, by the node's ID."""
+    return {i: stack.enter_context(Gateway(node.address, tls)) for i, node in cell.nodes.items()}
