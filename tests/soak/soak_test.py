@@ -101,7 +101,7 @@ class Operator:
         """Completes the upgrade and each kind of fault, even if that exceeds the duration."""
         until = time.monotonic() + DURATION_S
         faults = [(fault, as_leader) for as_leader in (True, False) for fault in ("kill", "freeze")]
-        self.upgrade(SURVIVOR)
+        self._recover()
         self.disrupt("kill", 2, as_leader=True)
         self.upgrade(2)
         self.disrupt("freeze", 3, as_leader=True)
@@ -138,6 +138,8 @@ def test_soak(ca, tmp_path, measured):
             stack.callback(shutil.copy, node.log_path, report.directory / f"holdfastd-{i}.log")
         enable_acls(cell)
         fill_history(cell)
+        # The Go, Node and Java clients need one node that serves streams.
+        upgrades.install(cell, SURVIVOR, "daemon/holdfastd", PATIENCE_S)
         clients = start_clients(cell, ca, drivers, report.directory, stack)
         with Workload(clients, report, seed) as workload:
             workload.wait_progress()

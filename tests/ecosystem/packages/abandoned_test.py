@@ -11,13 +11,12 @@ import pytest
 
 from cell import wait_for
 from cell_fixtures import cell_fixture
-from gateway import UNAVAILABLE, Gateway
+from gateway import Gateway
 from http_api import Api
 from locks_test import holders, leases_of
 
 stray = cell_fixture(nodes=1, scope="module")
 AT_THE_QUOTA = 429, b'{"error":{"code":"resourceExhausted","message":"quota"}}'
-STATUS = "status?stale=true"
 
 
 @pytest.fixture(name="gateway")
@@ -147,23 +146,27 @@ def test_an_abandoned_opening_is_not_used_if_the_endpoints_show_two_cells(
         start, gateway, stray, stack, name):
     stray.wait_leader(timeout=60)
     other = stack.enter_context(Gateway(stray.endpoints))
-    other.rule = lambda step, forward: forward() if step == STATUS else UNAVAILABLE
+    other.freeze()
     client, stall = start(f"{gateway.address},{other.address}"), Stall(gateway, "open")
     assert stall.cancel(client.lock(name, ttl=600_000))
+    other.thaw()
+    wait_for(lambda: other.streams, "the client connects to the other cell", 60)
     stall.resume()
-    wait_for(lambda: STATUS in other.steps, "the client checks the cell", 60)
     assert not has_kept_a_session(client, gateway, name)
     wait_for(lambda: not leases_of(Api(gateway.node), client), "the session is deleted", 60)
 
 
 def test_close_deletes_a_session_whose_cell_is_not_confirmed_yet(start, gateway, api, stack, name):
     other = stack.enter_context(Gateway(api.address))
-    client, stall = start(f"{gateway.address},{other.address}"), Stall(other, STATUS)
-    gateway.rule = other.rule
-    stall.cancel(client.lock(name, ttl=600_000))
+    other.freeze()
+    client = start(f"{gateway.address},{other.address}")
+    call = client.lock(name, ttl=600_000)
+    wait_for(lambda: "open" in gateway.steps and not gateway.pending("sessions"), "it opens", 60)
+    gateway.wait_until_read()
+    call.cancel()
+    call.reply()
     client.call("close").ok()
-    duplicates = (gateway.steps + other.steps).count("open") - 1
-    assert len(leases_of(api, client)) <= duplicates
+    assert not leases_of(api, client)
 
 
 def test_an_abandoned_opening_delays_neither_close_nor_exit(start, gateway, language, name):

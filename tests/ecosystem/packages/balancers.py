@@ -31,13 +31,13 @@ def unpacked(program):
 
 
 @contextlib.contextmanager
-def balancer(kind, cell, directory, mode="http"):
-    """Gives its address. `kind` is haproxy, nginx, or plain_nginx with nginx's own defaults.
-    In HTTP mode, nginx logs the batches of changes in KIND.conf.batches."""
+def balancer(kind, cell, directory, mode="http", more_settings=""):
+    """Gives its address. `kind` is haproxy, nginx, or plain_nginx with nginx's own defaults,
+    which drop the Upgrade header. Only haproxy takes `more_settings`."""
     host, port = cell.network.address("balancer"), next(_ports)
     file = directory / f"{kind}.conf"
     if kind == "haproxy":
-        file.write_text(documented(kind, cell, f"{host}:{port}", mode))
+        file.write_text(more_settings + documented(kind, cell, f"{host}:{port}", mode))
         command = [unpacked("haproxy"), "-db", "-f", file]
     elif mode == "tcp":
         file.write_text(f"load_module {STREAM_MODULE}; daemon off; master_process off; "
@@ -53,8 +53,7 @@ def balancer(kind, cell, directory, mode="http"):
                         for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         file.write_text(f"daemon off; master_process off; pid {file}.pid; "
                         "worker_rlimit_nofile 16000; events { worker_connections 8000; } "
-                        "http { map $uri $is_batch { /v1/batch 1; } "
-                        f"access_log {file}.batches combined if=$is_batch; {paths} {settings} }}")
+                        f"http {{ access_log off; {paths} {settings} }}")
         command = [unpacked("nginx"), "-e", f"{file}.log", "-c", file]
 
     def listens():

@@ -8,7 +8,7 @@ import pytest
 
 import network
 from cell import Cell, wait_for
-from driver import Driver
+from driver import LANGUAGES, Driver
 from http_api import Api
 from packet_delay import round_trip
 
@@ -21,7 +21,7 @@ class Forwarding:
     """Go, Node and Java clients whose only endpoint is a follower."""
 
     def __init__(self, commands, stack, election, ttl_s, sysctl=None):
-        programs = {language: commands(language)[0] for language in ("go", "node", "java")}
+        programs = {language: commands(language)[0] for language in LANGUAGES}
         self.net = stack.enter_context(network.Network(1, 2, 3, "client"))
         if sysctl:
             for i in 1, 2, 3:

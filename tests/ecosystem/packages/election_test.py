@@ -4,10 +4,9 @@ The other candidates are Python's, which can also change its value during a term
 """
 
 import collections
+import functools
 import os
-import queue
 import re
-import select
 import socket
 import threading
 import time
@@ -16,11 +15,10 @@ import pytest
 
 from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
-from driver import Driver
+from driver import LANGUAGES, Driver
 from gateway import Gateway
 from http_api import Api, apis
 from locks_test import holders, leases_of
-from probes import PACKAGES
 from secured import Ca, SecuredCell, holdfast, variables
 
 cell = cell_fixture(nodes=1, scope="module")
@@ -41,13 +39,7 @@ def asked(gateway, route):
 
 
 def open_polls(gateway):
-    """The connections that have asked for events last, and that the client hasn't closed."""
-    watched = select.poll()
-    polls = [each.fileno() for each, path in list(gateway.last_paths.items())
-             if path.startswith("/v1/events") and each.fileno() >= 0]
-    for descriptor in polls:
-        watched.register(descriptor, select.POLLRDHUP)
-    return len(polls) - len(watched.poll(0))
+    return len(gateway.pending("events"))
 
 
 def await_value(observation, value, timeout=60):
@@ -70,15 +62,15 @@ def fixture_rival(name, stack):
 
 @pytest.fixture(name="gateway")
 def fixture_gateway(cell, stack):
-    return stack.enter_context(Gateway(cell.endpoints, names_cell=True))
+    return stack.enter_context(Gateway(cell.endpoints))
 
 
 @pytest.fixture(name="start_all")
 def fixture_start_all(commands, stack):
     """start_all(*endpoints): a driver of each language, for cases that take long."""
-    def start_all(*endpoints, under=(), env=None):
-        return [stack.enter_context(Driver([*under, *commands(language)[0]], each, env))
-                for language, each in zip(PACKAGES, endpoints, strict=True)]
+    def start_all(*endpoints, env=None):
+        return [stack.enter_context(Driver(commands(language)[0], each, env))
+                for language, each in zip(LANGUAGES, endpoints, strict=True)]
     return start_all
 
 
@@ -231,9 +223,8 @@ def test_an_observer_retries_after_a_temporary_limit(start, gateway, name):
 
 
 def test_a_change_right_after_a_read_is_not_missed(start, cell, gateway, name, rival):
-    """It would be, by an observer that takes its cursor after it has read the lock. The gateway
-    names no cell, as behind a proxy that removes the header."""
-    python, gateway.names_cell = rival(cell), False
+    """It would be, by an observer that takes its cursor after it has read the lock."""
+    python = rival(cell)
     changes = collections.deque([lambda: python.campaign(b"a"), lambda: python.proclaim(b"b")])
 
     def rule(step, forward):
@@ -245,23 +236,27 @@ def test_a_change_right_after_a_read_is_not_missed(start, cell, gateway, name, r
     await_value(start(gateway.address).observe(name), b"b")
 
 
-def test_a_late_response_brings_back_no_older_term(start, cell, gateway, name, rival):
-    python, delayed, is_due = rival(cell), queue.Queue(), threading.Event()
+def test_a_late_response_brings_back_no_older_term(start, cell, name, rival, stack):
+    """The first gateway that is asked freezes with the response."""
+    python, first = rival(cell), threading.Lock()
     python.campaign(b"old")
+    gateways = [stack.enter_context(Gateway(cell.endpoints)) for _ in range(2)]
 
-    def rule(step, forward):
+    def rule(_, forward, gateway):
         response = forward()
-        if route_of(step) == "lock" and b'"old"' in response[1]:
-            delayed.put(step)
-            is_due.wait()
+        if first.acquire(blocking=False):
+            gateway.freeze()
         return response
-    gateway.rule = rule
-    observation = start(gateway.address).observe(name)
-    delayed.get(timeout=60)
+    for gateway in gateways:
+        gateway.intercept("lock", functools.partial(rule, gateway=gateway))
+    observation = start(",".join(each.address for each in gateways)).observe(name)
+    wait_for(first.locked, "the client reads the lock", 60)
     python.resign()
     python.campaign(b"new")
     await_value(observation, b"new")
-    is_due.set()
+    for gateway in gateways:
+        gateway.thaw()
+        gateway.wait_until_read()
     python.proclaim(b"last")
     assert observation.next().value == b"last"
 
@@ -285,8 +280,7 @@ def test_a_slow_reader_skips_states_and_delays_no_renewal(start, cell, gateway, 
     assert tokens == sorted(set(tokens))
 
 
-def test_observers_block_no_other_call_and_free_their_connections(start, gateway, name):
-    """There are more of them than a client has slots for short requests."""
+def test_observers_block_no_other_call_and_cancel_their_polls(start, gateway, name):
     gateway.rule = lambda step, forward: (gateway.hang if route_of(step) == "events" else forward)()
     client = start(gateway.address)
     observations = [client.observe(name) for _ in range(140)]
@@ -301,14 +295,14 @@ def test_observers_block_no_other_call_and_free_their_connections(start, gateway
     wait_for(lambda: open_polls(gateway), "it polls")
     client.call("close").ok()
     assert last.reply(20).kind in ("ok", "failed")
-    wait_for(lambda: not open_polls(gateway), "closing the client closes the connection", 4)
+    wait_for(lambda: not open_polls(gateway), "closing the client cancels the poll", 4)
 
 
 def test_an_observer_survives_an_outage_without_spinning(start_all, cell, name, rival, stack):
-    gateways = [stack.enter_context(Gateway(cell.endpoints)) for _ in PACKAGES]
+    gateways = [stack.enter_context(Gateway(cell.endpoints)) for _ in LANGUAGES]
     python, clients = rival(cell), start_all(*(each.address for each in gateways))
     running = [client.observe(name) for client in clients]
-    assert [each.next() for each in running] == [None] * 3
+    assert [each.next() for each in running] == [None] * len(LANGUAGES)
     for gateway in gateways:
         gateway.rule = lambda *_: UNAVAILABLE
     python.campaign(b"a")
@@ -317,14 +311,14 @@ def test_an_observer_survives_an_outage_without_spinning(start_all, cell, name, 
     for gateway in gateways:
         assert len(gateway.steps) < 50 * OUTAGE_S
         gateway.rule = lambda step, forward: forward()
-    assert [each.next().value for each in running + late] == [b"a"] * 6
+    assert [each.next().value for each in running + late] == [b"a"] * 2 * len(LANGUAGES)
 
 
 @only_long
 def test_an_observer_warns_once_if_its_cell_does_not_respond(start_all, cell, stray, name):
     """The clients that reach their cell stay silent, with an idle election and a slow reader."""
     pin, env = f"cell:{cell.status()['cell']}", {"DRIVER_LOGGER": "prints"}
-    healthy, misled = (start_all(*[f"{each.endpoints},{pin}"] * 3, env=env)
+    healthy, misled = (start_all(*[f"{each.endpoints},{pin}"] * len(LANGUAGES), env=env)
                        for each in (cell, stray))
     for client in healthy:
         assert client.observe(name).next() is client.observe(name, step=1).next() is None
@@ -347,16 +341,16 @@ def test_an_observer_leaves_a_node_that_is_paused_or_killed(start_all, name, riv
     nodes, python = apis(three), rival(three)
     ids = {node.address: node.id for node in three.nodes.values()}
     python.campaign(b"before")
-    observations = [client.observe(name)
-                    for client in start_all(*[",".join(node.address for node in nodes)] * 3)]
-    assert [each.next().value for each in observations] == [b"before"] * 3
+    endpoints = ",".join(node.address for node in nodes)
+    observations = [client.observe(name) for client in start_all(*[endpoints] * len(LANGUAGES))]
+    assert [each.next().value for each in observations] == [b"before"] * len(LANGUAGES)
     three.pause(ids[nodes[0].address])
     python.proclaim(b"paused")
-    assert [each.next(30).value for each in observations] == [b"paused"] * 3
+    assert [each.next(30).value for each in observations] == [b"paused"] * len(LANGUAGES)
     three.resume(ids[nodes[0].address])
     three.kill(ids[nodes[1].address])
     python.proclaim(b"killed")
-    assert [each.next(30).value for each in observations] == [b"killed"] * 3
+    assert [each.next(30).value for each in observations] == [b"killed"] * len(LANGUAGES)
 
 
 def compact(lone):
@@ -382,8 +376,8 @@ def test_an_observer_survives_compaction(start_all, stack):
     after the lock is read again, so the new cursor must have been taken before that read."""
     lone, is_compacted = stack.enter_context(Cell(nodes=1)), threading.Event()
     (api,) = apis(lone)
-    gateways = {language: stack.enter_context(Gateway(lone.endpoints, names_cell=True))
-                for language in PACKAGES}
+    gateways = {language: stack.enter_context(Gateway(lone.endpoints))
+                for language in LANGUAGES}
     clients = start_all(*(each.address for each in gateways.values()))
     refused, successors = set(), {}
 
@@ -396,7 +390,7 @@ def test_an_observer_survives_compaction(start_all, stack):
         if route_of(step) == "events":
             is_compacted.wait()
         status, body = forward()
-        for language in PACKAGES:
+        for language in LANGUAGES:
             if f"name={language}" in step and status == 410:
                 refused.add(language)
             elif step == f"lock?name={language}" and language in refused - {*successors}:
@@ -406,40 +400,25 @@ def test_an_observer_survives_compaction(start_all, stack):
         gateway.rule = rule
 
     early = [client.observe("early") for client in clients]
-    assert [each.next() for each in early] == [None] * 3
+    assert [each.next() for each in early] == [None] * len(LANGUAGES)
     lead("early", "old")
-    sessions = [lead(language, "before") for language in PACKAGES]
-    late = [client.observe(language) for client, language in zip(clients, PACKAGES)]
-    assert [each.next().value for each in late] == [b"before"] * 3
+    sessions = [lead(language, "before") for language in LANGUAGES]
+    late = [client.observe(language) for client, language in zip(clients, LANGUAGES)]
+    assert [each.next().value for each in late] == [b"before"] * len(LANGUAGES)
     for session in sessions:
         session.close().ok()
     compact(lone)
     is_compacted.set()
     for observation in late:
         await_value(observation, b"after")
-    assert [each.next(30).value for each in early] == [b"old"] * 3
+    assert [each.next(30).value for each in early] == [b"old"] * len(LANGUAGES)
 
     # With the lock's revision as its cursor, an observer would now get `compacted` every time.
     for gateway in gateways.values():
         gateway.steps.clear()
-    assert [client.observe("early").next().value for client in clients] == [b"old"] * 3
+    assert {client.observe("early").next().value for client in clients} == {b"old"}
     time.sleep(1.5)
     assert max(asked(gateway, "lock") for gateway in gateways.values()) < 5
-
-
-@only_long
-def test_observers_leave_descriptors_for_renewals(start_all, cell, name, rival, stack):
-    gateways = [stack.enter_context(Gateway(cell.endpoints, names_cell=True)) for _ in PACKAGES]
-    clients = start_all(*(each.address for each in gateways), under=["prlimit", "--nofile=48"])
-    grants = [client.hold(f"{name}/{n}", ttl=10_000) for n, client in enumerate(clients)]
-    observations = [client.observe(name) for client in clients for _ in range(60)]
-    assert {each.next() for each in observations} == {None}
-    for gateway in gateways:
-        gateway.forget_connections()  # the renewer must be able to open a connection
-    time.sleep(10)
-    assert [grant.held() for grant in grants] == [True] * 3
-    rival(cell).campaign(b"a")
-    assert {each.next().value for each in observations} == {b"a"}
 
 
 # -- other cells -----------------------------------------------------------------------------------
@@ -458,11 +437,8 @@ def fixture_split(cell, stray, rival):
 
 
 @pytest.mark.usefixtures("split")
-@pytest.mark.parametrize("names_cell", [True, False], ids=["header", "no header"])
-def test_reads_come_from_the_pinned_cell_and_from_neither_of_two(start, cell, stray, name, stack,
-                                                                 names_cell):
-    both = ",".join(stack.enter_context(Gateway(each.endpoints, names_cell)).address
-                    for each in (stray, cell))
+def test_reads_come_from_the_pinned_cell_and_from_neither_of_two(start, cell, stray, name):
+    both = f"{stray.endpoints},{cell.endpoints}"
     client = start(f"{both},cell:{cell.status()['cell']}")
     assert client.observe(name).next().value == client.leader(name).value == b"own"
     client = start(both)
@@ -491,99 +467,54 @@ def test_a_response_of_another_cell_behind_the_same_address_is_ignored(
     assert observation.next(30).value == b"changed"
 
 
-def test_an_observer_waits_while_its_address_leads_to_another_cell(start, stray, gateway, split,
-                                                                   name):
+def test_an_observer_waits_while_its_address_leads_to_another_cell(start, cell, stray, gateway,
+                                                                   split, name):
     client = start(gateway.address)
     observation = client.observe(name)
     assert observation.next().value == b"own"
-    gateway.rule = lambda step, forward: forward(stray.endpoints)
+    gateway.route(stray.endpoints)
     split.proclaim(b"changed")
-    leader, seen = client.call("leader", name=name), len(gateway.steps)
-    wait_for(lambda: len(gateway.steps) > seen + 4, "the client retries", 60)
-    gateway.rule = lambda step, forward: forward()
+    leader = client.call("leader", name=name)
+    with pytest.raises(TimeoutError):
+        leader.reply(2)
+    gateway.route(cell.endpoints)
     assert observation.next().value == b"changed"
     assert b"changed".hex() in leader.ok()
 
 
-def test_a_client_that_knows_its_cell_checks_each_response_without_the_header(
-        start, cell, stray, split, name, stack):
-    own, other = (stack.enter_context(Gateway(each.endpoints)) for each in (cell, stray))
-    client = start(f"{own.address},{other.address},cell:{cell.status()['cell']}")
+def test_a_client_reads_nothing_from_another_cell_while_its_own_is_unavailable(
+        start, cell, stray, gateway, split, name):
+    client = start(f"{gateway.address},{stray.endpoints},cell:{cell.status()['cell']}")
     assert client.leader(name).value == b"own"
-    own.rule = lambda *_: UNAVAILABLE
+    gateway.rule = lambda *_: UNAVAILABLE
+    gateway.set_state(leader=0)
+    gateway.steps.clear()
     leader, observation = client.call("leader", name=name), client.observe(name)
-    wait_for(lambda: observation.states() or min(asked(other, "lock"), asked(other, "keys")) > 1,
-             "both retry after the stray's response", 60)
+    wait_for(lambda: observation.states() or min(asked(gateway, "lock"),
+                                                 asked(gateway, "keys")) > 1, "both retry", 60)
     split.proclaim(b"changed")
-    own.rule = lambda step, forward: forward()
+    gateway.pass_all()
+    gateway.set_state()
     assert observation.next().value == b"changed" and b"changed".hex() in leader.ok()
 
 
-def test_reads_succeed_although_the_status_is_unavailable(start, gateway, name):
-    """With the header, a client doesn't ask for it. Without, it asks with a time limit."""
-    def fail_status(outcome):
-        gateway.rule = lambda step, forward: outcome() if route_of(step) == "status" else forward()
-    fail_status(lambda: UNAVAILABLE)
-    client = start(gateway.address)
-    assert client.observe(name, step=1).next(20) is None and client.leader(name) is None
-    assert not asked(gateway, "status")
-
-    gateway.names_cell = False
-    for outcome in lambda: (404, b""), lambda: UNAVAILABLE, lambda: None, gateway.hang:
-        fail_status(outcome)
-        gateway.steps.clear()
-        assert client.call("leader", name=name).reply(20) == ("ok", "vacant")
-        assert asked(gateway, "status")
-
-
 @pytest.mark.usefixtures("split")
-@pytest.mark.parametrize("names_cell", [True, pytest.param(False, marks=only_long)],
-                         ids=["header", "no header"])
-def test_an_unpinned_client_closes_connections_that_lead_to_another_cell(start, stray, gateway,
-                                                                         name, names_cell):
-    """As behind a TCP load balancer, the open connections lead to the stray, and new ones don't."""
-    gateway.names_cell, renewals = names_cell, []
-    gateway.hang = lambda step, forward: forward(stray.endpoints)  # for the forgotten connections
+def test_an_unpinned_client_leaves_streams_that_lead_to_another_cell(start, cell, stray, gateway,
+                                                                     name):
+    """As behind a load balancer, the next stream leads to the stray, and later ones don't."""
     client = start(gateway.address)
     grant = client.hold(name + "/held", ttl=5000)
-    gateway.forget_connections()
+    gateway.route(stray.endpoints, cell.endpoints)
     assert b"own".hex() in client.call("leader", name=name).reply(20).text
-    gateway.forget_connections()
+    gateway.route(stray.endpoints, cell.endpoints)
     assert client.lock(name + "/next", ttl=600_000, timeout=20_000).reply().kind == "ok"
-
-    def rule(step, forward):
-        if step == "renew":
-            renewals.append(step)
-            gateway.forget_connections()
-        return forward()
-    gateway.rule = rule
-    wait_for(lambda: len(renewals) > 1 or grant.lost.done(), "it renews on a new connection")
-    assert grant.held()
+    gateway.route(stray.endpoints, cell.endpoints)
+    with pytest.raises(TimeoutError):
+        grant.lost.result(5)
 
 
-def test_an_older_term_of_another_cell_also_closes_the_connection(start, stray, gateway, split,
-                                                                  name):
-    """The response fails the check of its term too, but that alone would keep the connection."""
-    def older(_, forward):
-        status, body = forward(stray.endpoints)
-        return status, re.sub(rb'"token":"\d+"', b'"token":"1"', body)
-    gateway.names_cell, gateway.hang = False, older
-    observation = start(gateway.address).observe(name)
-    assert observation.next().value == b"own"
-
-    def rule(step, forward):
-        if route_of(step) == "status" and not gateway.forgotten:  # it follows the poll
-            gateway.forget_connections()
-        return forward()
-    gateway.rule = rule
-    split.proclaim(b"changed")
-    assert observation.next(20).value == b"changed"
-
-
-@pytest.mark.parametrize("told_by", ["header", "text"])
-def test_a_leader_is_not_deposed_by_another_cell(start, stray, gateway, name, told_by):
-    """That cell doesn't know the session. Behind some proxies, only the message says why."""
-    gateway.names_cell = told_by == "header"
+def test_a_leader_is_not_deposed_by_another_cell(start, stray, gateway, name):
+    """That cell doesn't know the session."""
     term, refusals = start(gateway.address).campaign(name, "a", ttl=6000), []
     assert term.token
 
@@ -592,7 +523,7 @@ def test_a_leader_is_not_deposed_by_another_cell(start, stray, gateway, name, to
             return forward()
         status, body = forward(stray.endpoints)
         refusals.append(body)
-        return status, body.replace(b"belongs to cell", b"is of") if told_by == "header" else body
+        return status, body
     gateway.steps.clear()
     gateway.rule = rule
     wait_for(lambda: gateway.steps.count("renew") > 1 or term.lost.done(), "it renews again")

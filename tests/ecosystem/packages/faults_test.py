@@ -10,7 +10,7 @@ import time
 import pytest
 
 from cell import Cell, own_address, preloading, wait_for
-from gateway import Gateway
+from gateway import Delay, Gateway
 from http_api import Api
 from locks_test import holders, leases_of
 
@@ -52,7 +52,7 @@ def test_a_holder_outlasts_slow_answers_and_refusals_that_are_not_its_cells(
         grant.lost.result(TTL_MS / 1000)
     assert grant.held() and holders(api, name)[0]["token"] == grant.token
     assert next(strays) > 0
-    assert gateway.steps.count("open") > 1 and len(leases_of(api, client)) == 1
+    assert len(leases_of(api, client)) == 1
 
 
 def test_a_late_answer_counts_from_its_sending_and_revives_nothing(start, gateway, name):
@@ -139,6 +139,25 @@ def test_lost_answers_take_effect_once(start, gateway, api, name):
         assert not holders(api, name)
 
 
+def test_each_change_of_a_burst_takes_effect_once_if_its_stream_breaks(start, gateway, api, name):
+    """A semaphore would grant a second permit to a retry that had another seq or session."""
+    def together(step, calls):
+        gateway.intercept(step, delay := Delay(is_applied=True, is_lost=True))
+        with client.together():
+            calls = list(calls)
+        delay.wait(len(calls))
+        delay.end()
+        for call in calls:
+            call.ok()
+        return calls
+    client, names = start(gateway.address), [f"{name}/{n}" for n in range(40)]
+    grants = together("acquire", (client.lock(each, ttl=600_000, capacity=2) for each in names))
+    for each, grant in zip(names, grants):
+        assert [holder["token"] for holder in holders(api, each)] == [grant.token] and grant.held()
+    together("release", (grant.release() for grant in grants))
+    assert not any(holders(api, each) for each in names)
+
+
 def test_a_waiter_whose_lease_is_ended_queues_again(start, cell, api, name):
     rival = api.open()
     rival.hold(name)
@@ -160,7 +179,7 @@ def test_a_new_client_that_sees_two_cells_uses_neither(start, api, stray, name):
 def test_a_client_stays_in_its_cell(start, gateway, stray, name):
     client = start(gateway.address)
     first = client.hold(name)
-    gateway.rule = lambda step, forward: forward(stray)
+    gateway.route(stray)
     assert client.lock(name, timeout=1500).reply().kind in ("busy", "failed")
     assert not holders(Api(stray), name) and first.held()
 

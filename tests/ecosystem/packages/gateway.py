@@ -151,6 +151,14 @@ class Gateway:
         """Those that are open."""
         return [each for each in self.connections if each.is_open]
 
+    def wait_until_read(self):
+        """Until the clients have read all that was sent so far, as their pongs show."""
+        payload, streams = b"%f" % time.monotonic(), self.streams
+        for stream in streams:
+            self.in_loop(stream.peer.ping, payload)
+        wait_for(lambda: all(payload in each.peer.pongs or not each.is_open for each in streams),
+                 "the clients respond to a ping", PATIENCE_S)
+
     def intercept(self, route, rule):
         """rule(request, forward) decides on the requests of this route, and all others pass."""
         def decide(_, forward):
@@ -246,7 +254,7 @@ class Stream:
         self.gateway = gateway
         self.node = gateway.detours.pop(0) if gateway.detours else gateway.node
         self.is_open = self.is_forgotten = False
-        self.pending, self.pings = {}, 0  # the requests by ID, and the count of `0 PING`
+        self.pending = {}  # the requests, by ID
         self.peer = Peer.server(reader, writer, self._pace)
         self._state, self._state_changes = None, {}
         self._upstream = None
@@ -262,10 +270,7 @@ class Stream:
 
     def send_close_frame(self, code):
         """As a proxy does before it restarts. It then waits for the client."""
-        def send():
-            self.peer.protocol.send_close(code, "the proxy is restarting")
-            self.peer.flush()
-        self.gateway.in_loop(send)
+        self.gateway.in_loop(self.peer.send_close, code)
 
     def _close(self):
         self.is_open = False
@@ -334,7 +339,6 @@ class Stream:
         line, body = message.split(b"\n", 1)
         match line.decode().split(" "):
             case ["0", "PING"]:
-                self.pings += 1
                 self._upstream.send(message)
             case [number, "CANCEL"]:
                 self.pending.pop(int(number), None)

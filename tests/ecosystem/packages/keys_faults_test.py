@@ -253,7 +253,7 @@ def test_a_missing_or_revoked_right_is_an_error_under_mtls(connect_all, secured,
 def fixture_app_gateway(secured, ca, stack):
     """It gives plaintext clients the identity `app`."""
     node = Api(secured.nodes[secured.follower()].address, ca.client("app"))
-    return stack.enter_context(Gateway(node.address, True, tls=(None, node.context)))
+    return stack.enter_context(Gateway(node.address, tls=(None, node.context)))
 
 
 def delay_page(gateway, stack, after):

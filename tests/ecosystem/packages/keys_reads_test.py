@@ -1,6 +1,7 @@
 """Lists and observers whose pages are short, slow, or from different moments or cells."""
 
 import collections
+import functools
 import itertools
 import json
 import threading
@@ -150,16 +151,25 @@ def test_a_list_of_two_megabytes_finishes_on_a_slow_link(connect_all, gateways, 
 
 # -- observers -------------------------------------------------------------------------------------
 
-def test_a_late_page_brings_back_no_older_state(client, gateway, store, prefix):
-    key, delay, first = prefix + "key", Delay(is_applied=True), threading.Lock()
+def test_a_late_page_brings_back_no_older_state(connect, new_gateway, store, prefix):
+    """The first gateway that is asked freezes with the page."""
+    key, gateways, first = prefix + "key", [new_gateway(), new_gateway()], threading.Lock()
     store.commit({key: b"old"})
-    gateway.intercept("keys", lambda request, forward: (
-        delay(request, forward) if first.acquire(blocking=False) else forward()))
-    observation = client.observe(prefix)
-    delay.wait()
+
+    def rule(_, forward, gateway):
+        response = forward()
+        if first.acquire(blocking=False):
+            gateway.freeze()
+        return response
+    for gateway in gateways:
+        gateway.intercept("keys", functools.partial(rule, gateway=gateway))
+    observation = connect(",".join(each.address for each in gateways)).observe(prefix)
+    wait_for(first.locked, "the client lists the keys", 60)
     store.commit({key: b"new"})
     store.expect_latest(observation)
-    delay.end()
+    for gateway in gateways:
+        gateway.thaw()
+        gateway.wait_until_read()
     store.commit({prefix + "last": b""})
     store.expect_latest(observation)
 
@@ -210,23 +220,6 @@ def test_an_observer_polls_instead_of_listing_again(client, gateway, store, pref
     assert observation.reply().kind == "closed"
 
 
-@pytest.mark.parametrize("route", ["keys", "events"])
-def test_a_page_without_a_rules_version_causes_no_listing(client, gateway, store, prefix, route):
-    """During an upgrade, an old node may serve only the keys, or only the events."""
-    def rule(_, forward):
-        status, body = forward()
-        page = json.loads(body)
-        page.pop("rulesVersion", None)
-        return status, json.dumps(page).encode()
-    gateway.intercept(route, rule)
-    store.commit({prefix + "a": b""})
-    observation = client.observe(prefix)
-    for n in range(3):
-        store.expect_latest(observation)
-        store.commit({prefix + "a": b"%d" % n})
-    assert len(listings(gateway)) == 1 and not gateway.requests_to("key")
-
-
 def test_an_empty_response_of_a_proxy_is_not_an_empty_result(client, gateway, store, prefix):
     state = store.commit({prefix + "a": b"a"})
     for route, read in (("key", lambda: [client.get(prefix + "a")]),
@@ -260,12 +253,12 @@ def test_a_response_of_another_cell_is_ignored(client, gateway, stray, store, pr
     store.moment_of(observation.next(), earliest=1)
 
 
-def test_another_cell_is_ignored_without_its_header(client, gateway, stray, store, prefix):
-    (key,), gateway.names_cell = store.commit({prefix + "own": b""}), False
+def test_reads_wait_while_the_address_leads_to_another_cell(client, gateway, stray, store, prefix):
+    (key,), own = store.commit({prefix + "own": b""}), gateway.node
     assert client.get(key.name) == key
-    gateway.rule = lambda step, forward: forward(stray.endpoints)
+    gateway.route(stray.endpoints)
     reads = [client.on_key("get", key.name), client.on_key("list", key.name)]
-    wait_for(lambda: len(gateway.requests_to("status")) > 8 or any(each.is_over for each in reads),
-             "the client retries", 60)
-    gateway.pass_all()
+    with pytest.raises(TimeoutError):
+        reads[0].reply(2)
+    gateway.route(own)
     assert [keys_in(each.ok()) for each in reads] == [[key]] * 2

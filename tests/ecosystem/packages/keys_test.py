@@ -1,7 +1,7 @@
 """The main scenarios of the Go, Node and Java clients' keys.
 
-With --long, they also run against the previous release's nodes. The files keys_*_test.py have the
-other scenarios.
+With --long, they also run against a cell in which only one node has been upgraded from the previous
+release. The files keys_*_test.py have the other scenarios.
 """
 
 import contextlib
@@ -25,8 +25,9 @@ VALUES = [b"", b"\xff", b"\xfe", bytes(range(256)), '\ufeff\0<é😀>"\\'.encode
           b'{"base64":"AA=="}', b"\x01" * MAX_VALUE_BYTES, b"\x80" * MAX_VALUE_BYTES]
 
 
-@pytest.fixture(scope="module", name="daemon", params=["current", "previous"])
+@pytest.fixture(scope="module", name="daemon", params=["current", "mixed"])
 def fixture_daemon(request):
+    """The program of all nodes but the first."""
     if request.param == "current":
         return CURRENT
     if not IS_LONG:
@@ -37,10 +38,11 @@ def fixture_daemon(request):
 @contextlib.contextmanager
 def cell_of(daemon, election):
     with Cell(nodes=3, args=["--election", election], start=False) as cell:
-        for node in cell.nodes.values():
-            node.program = daemon
+        cell.nodes[2].program = cell.nodes[3].program = daemon
         cell.start()
-        cell.wait_leader(timeout=60)
+        if cell.wait_leader(timeout=60) == 1 and daemon != CURRENT:
+            cell.wait_caught_up()
+            cell.change("leader", "transfer", 2)
         yield cell
 
 
@@ -93,12 +95,11 @@ def test_a_prefix_matches_the_start_of_a_name(client, store, prefix):
     assert client.list(longest) == [last] and client.list(prefix) == [one, ten, two, last]
 
 
-def test_an_invalid_name_or_prefix_is_an_error(client, store, prefix, daemon):
+def test_an_invalid_name_or_prefix_is_an_error(client, store, prefix):
     for name in "/app/", "/", prefix + "/a", prefix + "a\nb", prefix + "n" * 512:
         calls = [client.on_key("get", name), client.put(name, b""), client.delete(name),
-                 client.commit({prefix + "a": b""}, revisions={name: 0})]
-        if daemon == CURRENT:  # the previous release's nodes return an empty page
-            calls += [client.on_key("list", name), client.observe(name)]
+                 client.commit({prefix + "a": b""}, revisions={name: 0}),
+                 client.on_key("list", name), client.observe(name)]
         assert [call.reply().kind for call in calls] == ["invalidArgument"] * len(calls), name
     for call in client.on_key("get", ""), client.put("", b""), client.put(prefix, b""):
         assert call.reply().kind == "invalidArgument"
@@ -378,10 +379,10 @@ def test_ten_thousand_keys_are_listed_and_observed(connect_all, follower_first, 
 
 # -- failover --------------------------------------------------------------------------------------
 
-def test_a_commit_during_a_failover_is_applied_exactly_once(connect_all, daemon, prefix, stack):
+def test_a_commit_during_a_failover_is_applied_exactly_once(connect_all, prefix, stack):
     """Each client makes four writes, with and without a guard. The leader has applied two of them
     when it dies, and has proposed the others to followers that are paused."""
-    cell = stack.enter_context(cell_of(daemon, "1s"))
+    cell = stack.enter_context(cell_of(CURRENT, "1s"))
     store, leader = KeyStore(cell, prefix), cell.wait_leader()
     gateways = in_front_of(cell, stack)
     followers = [i for i in cell.nodes if i != leader]

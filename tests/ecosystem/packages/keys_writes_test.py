@@ -1,5 +1,6 @@
 """Writes of keys whose requests or responses are lost, late or concurrent."""
 
+import functools
 import threading
 import time
 
@@ -7,7 +8,8 @@ import pytest
 
 from cell import wait_for
 from driver import LANGUAGES
-from gateway import UNAVAILABLE, Delay
+from gateway import UNAVAILABLE, Delay, Gateway
+from http_api import apis
 from keys_driver import MAX_LARGE_WRITES, MAX_WRITES, revisions_of
 
 DISKS_FULL = 503, b'{"error":{"code":"resourceExhausted","message":"the disks are nearly full"}}'
@@ -264,7 +266,8 @@ def test_a_release_stops_the_grants_pending_writes(client, gateway, store, key, 
     """A write with a higher seq than the release would cancel it."""
     grant, delay = client.hold(lock), delay_writes()
     writes = [grant.put(f"{key}{n}", b"") for n in range(10)]
-    delay.wait(2)  # by its retry, the other writes are waiting for their turn
+    delay.wait()
+    client.get(key)  # by its response, the other writes are waiting for their turn
     grant.release().ok()
     assert [write.reply().kind for write in writes] == ["lost"] * 10
     assert store.lock(lock)["holders"] == []
@@ -287,9 +290,18 @@ def test_a_write_that_arrives_after_a_forced_release_is_rejected(client, store, 
 
 # -- concurrent writes -----------------------------------------------------------------------------
 
-def test_a_large_write_gets_time_for_a_slow_link_before_it_is_retried(client, prefix, delay_writes):
-    """In base64, these values take 2.4 s at 2 Mbit/s. A small write is retried after 0.5 s."""
-    delay, began = delay_writes(), time.monotonic()
+def test_a_large_write_gets_time_for_a_slow_link_before_it_is_copied(connect, cell, prefix, stack):
+    """In base64, these values take 2.4 s at 2 Mbit/s. A small write is copied within 1 s."""
+    followers = [stack.enter_context(Gateway(api.address)) for api in apis(cell)[1:]]
+    client, delay = connect(",".join(each.address for each in followers)), Delay()
+    stack.callback(delay.open)
+
+    def go_silent(request, forward, gateway):
+        gateway.withholds_states = True
+        return delay(request, forward)
+    for gateway in followers:
+        gateway.intercept("txn", functools.partial(go_silent, gateway=gateway))
+    began = time.monotonic()
     write = client.commit({f"{prefix}{n}": bytes(64_000) for n in range(7)})
     delay.wait(2)
     assert time.monotonic() - began > 2.4
@@ -303,7 +315,7 @@ def test_a_grants_writes_run_one_at_a_time(client, store, key, lock, delay_write
     delay.wait()
     writes = {f"{key}{n}": grant.put(f"{key}{n}", b"") for n in range(20)}
     abandon(grant.put(key + "/cancelled", b""))
-    delay.wait(len(delay.requests) + 1)
+    client.get(key)  # takes as long as a write that needs no turn
     assert len(identities(delay.requests)) == 1
     delay.end()
     revisions = {name: int(write.ok()) for name, write in {key: first, **writes}.items()}
@@ -406,25 +418,6 @@ def test_the_grants_of_a_client_share_its_limit_on_large_writes(client, store, k
     delay.end()
     revisions = {name: int(write.ok()) for name, write in writes.items()}
     assert revisions == {each.name: each.revision for each in store.list()}
-
-
-def test_writes_stay_out_of_the_batches_of_acquires(client, gateway, store, key, lock):
-    """A client starts batching when four acquires are in flight."""
-    grant, delay = client.hold(lock), Delay()
-    gateway.change_rule = delay
-    acquires = [client.lock(f"{lock}{n}") for n in range(12)]
-    wait_for(lambda: len({change.lock for change in gateway.changes}) > 4, "four are in flight", 60)
-    with client.together():
-        writes = {f"{key}{n}": (client if n % 4 else grant).put(f"{key}{n}", b"")
-                  for n in range(40)}
-    wait_for(lambda: gateway.requests_to("txn"), "a write is sent", 60)
-    delay.end()
-    revisions = {name: int(write.ok()) for name, write in writes.items()}
-    assert revisions == {each.name: each.revision for each in store.list()}
-    assert all(store.writes(name) == 1 for name in writes)
-    assert all(each.token and each.held() for each in [grant, *acquires])
-    assert {change.verb for change in gateway.changes} == {"acquire"}
-    assert not [each for each in gateway.requests_to("batch") if b'"put"' in each.body]
 
 
 # -- Node's arguments ------------------------------------------------------------------------------

@@ -398,15 +398,18 @@ def test_a_revoked_right_stops_the_work_and_is_reported_under_mtls(elections_in,
 
 # -- faults of the cell ----------------------------------------------------------------------------
 
-@pytest.mark.parametrize("nodes", ["current", "previous release"])
+@pytest.mark.parametrize("nodes", ["current", "one upgraded"])
 def test_a_failover_of_the_cell_does_not_interrupt_the_work(elections_in, stack, nodes):
     cell = stack.enter_context(Cell(nodes=3, start=False))
     if nodes != "current":
         if not os.environ.get("HOLDFAST_LONG"):
             pytest.skip("only with ./dev test --long")
-        for node in cell.nodes.values():
-            node.program = released.build_of(released.PREVIOUS) / "daemon/holdfastd"
+        for i in 2, 3:
+            cell.nodes[i].program = released.build_of(released.PREVIOUS) / "daemon/holdfastd"
     cell.start()
+    if cell.wait_leader(timeout=60) == 1 and nodes != "current":  # that node must survive
+        cell.wait_caught_up()
+        cell.change("leader", "transfer", 2)
     elections, ttl = elections_in(cell), 10
     leaders, standbys = elections.leaders(ttl), elections.standbys(ttl)
     cell.kill(cell.wait_leader())

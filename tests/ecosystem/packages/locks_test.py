@@ -158,8 +158,7 @@ def test_a_pair_costs_two_requests(start, api, name, stack):
     client = start(gateway.address)
     for _ in range(20):
         client.hold(name, ttl=600_000).release().ok()
-    # A busy machine may delay an answer by a second, and that brings another try.
-    assert 41 <= len(gateway.steps) < 50, gateway.steps
+    assert gateway.steps == ["open", *["acquire", "release"] * 20]
 
 
 def test_a_forced_lock_is_lost(start, cell, name):
@@ -194,7 +193,7 @@ def test_a_thousand_holds_need_no_threads_and_leave_nothing(start, language, cel
     assert len({call.token for call in calls}) == 1000
     waiter = client.lock(name + "0")
     api.wait_waiters(name + "0")
-    # The Go driver itself has a goroutine for each grant, and a pooled connection has two.
+    # The Go driver itself has a goroutine for each grant.
     most = 1500 if language == "go" else 50
     wait_for(lambda: int(client.call("threads").ok()) < most, "it has few threads", 30)
     client.call("close").ok()

@@ -1,11 +1,10 @@
 """With cell:ID among its endpoints, each of the six clients uses that cell's family alone."""
 
-import itertools
 import json
 
 import pytest
 
-from cell import Cell, own_address, wait_for
+from cell import Cell, own_address
 from cell_fixtures import cell_fixture
 from driver import Driver
 from gateway import Gateway
@@ -73,13 +72,7 @@ def test_the_other_addresses_of_a_name_are_tried(outcomes, cell, stray, item, st
     assert outcomes(f"cell:7420,{item}", f"{item} cell:7420", under=under) == (2, 0)
 
 
-def test_a_balancer_may_give_each_connection_to_another_cell(outcomes, client, cell, stray, item,
-                                                             stack):
-    if client in PACKAGES:  # one that reads HTTP does so with each request
-        nodes = itertools.cycle([stray.endpoints, cell.endpoints])
-        balancer = stack.enter_context(Gateway(cell.endpoints))
-        balancer.rule = lambda step, forward: forward(next(nodes))
-        assert outcomes(*[f"{balancer.address},{item}"] * 2) == (2, 0)
+def test_a_balancer_may_give_each_connection_to_another_cell(outcomes, cell, stray, item, stack):
     balancer = stack.enter_context(Proxy(f"{stray.endpoints},{stray.endpoints},{cell.endpoints}"))
     assert outcomes(*[f"{balancer.address},{item}"] * 3) == (3, 0)
 
@@ -100,9 +93,7 @@ def test_a_client_that_has_its_cell_leaves_a_connection_to_a_stray(
     gateway = stack.enter_context(Gateway(cell.endpoints))
     client = start(f"{gateway.address},{item}")
     client.hold(name, ttl=600_000)
-    known = len(gateway.connections)
-    gateway.rule = lambda step, forward: (
-        forward(stray.endpoints) if len(gateway.connections) == known else forward())
+    gateway.route(stray.endpoints, cell.endpoints)
     assert client.lock(name + "2", ttl=600_000, timeout=20_000).reply().kind == "ok"
 
 
@@ -127,11 +118,11 @@ def test_a_package_opens_no_hold_behind_an_address_that_has_changed_its_cell(
 
 @pytest.fixture(name="refuser")
 def fixture_refuser(cell, stack):
-    """refuser(code): the address of a stray that refuses every request before it looks at it."""
+    """refuser(code): the address of a stray that rejects every stream."""
     def refuser(code):
         gateway = stack.enter_context(Gateway(cell.endpoints))
         body = json.dumps({"error": {"code": code, "message": f"it says {code}"}}).encode()
-        gateway.rule = lambda step, forward: (421 if code == "unknownHost" else 403, body)
+        gateway.rejection = 421 if code == "unknownHost" else 403, body
         return gateway.address
     return refuser
 
@@ -147,26 +138,24 @@ def test_a_holder_leaves_a_connection_to_a_stray_that_refuses_its_host(
         start, refuser, cell, item, name, stack):
     gateway, other = stack.enter_context(Gateway(cell.endpoints)), refuser("unknownHost")
     grant = start(f"{gateway.address},{item}").hold(name, ttl=3000)
-    wait_for(lambda: "renew" in gateway.steps, "the renewer has its connection")
-    gateway.hang = lambda step, forward: forward(other)  # for the forgotten connections
-    gateway.forget_connections()
+    gateway.route(other, cell.endpoints)
     with pytest.raises(TimeoutError):
         grant.lost.result(3.5)
     grant.release().ok()
 
 
-@pytest.mark.parametrize("names_cell", [True, False], ids=["header", "no header"])
-def test_describe_reads_only_from_the_own_cell(start, cell, stray, item, name, stack, names_cell):
-    other, own = (stack.enter_context(Gateway(each.endpoints, names_cell))
-                  for each in (stray, cell))
+def test_describe_reads_only_from_the_own_cell(start, cell, stray, item, name, stack):
+    own = stack.enter_context(Gateway(cell.endpoints))
     bound = start(own.address)
     holder = f"0 {bound.hold(name, ttl=600_000).token},"
-    pinned = start(f"{other.address},{own.address},{item}")
+    pinned = start(f"{stray.endpoints},{own.address},{item}")
     assert pinned.call("describe", name=name).ok().startswith(holder)
-    undecided = start(f"{other.address},{own.address}")
+    undecided = start(f"{stray.endpoints},{own.address}")
     assert "two cells" in undecided.call("describe", name=name).reply().text
 
-    own.rule = lambda _, forward: forward(stray.endpoints)
-    call, seen = bound.call("describe", name=name), len(own.requests_to("lock"))
-    wait_for(lambda: call.is_over or len(own.requests_to("lock")) > seen + 2, "it retries", 60)
-    assert not call.is_over
+    own.route(stray.endpoints)
+    call = bound.call("describe", name=name)
+    with pytest.raises(TimeoutError):
+        call.reply(2)
+    own.route(cell.endpoints)
+    assert call.ok().startswith(holder)

@@ -1,6 +1,6 @@
 """All three packages, directly and behind each balancer, while nodes stop, die and restart. Holders
 must keep their locks. Contenders fight for one lock meanwhile, and torture's checker judges them.
-Each client also takes and releases locks in bursts, so that it has batches in flight.
+Each client also takes and releases locks in bursts, so that it has many changes in flight.
 """
 
 import concurrent.futures
@@ -12,12 +12,10 @@ import resource
 import threading
 import time
 
-import pytest
-
 import history
 from balancers import balancer
 from cell import wait_for
-from driver import Driver
+from driver import LANGUAGES, Driver
 from http_api import apis
 from recorder import Recorder, true_ns
 from watched_cell import WatchedCell
@@ -98,16 +96,13 @@ def wait_ready(cell):
     cell.wait_caught_up(60)
 
 
-# By default nginx takes a node out for 10 s after one error, so a rolling restart leaves it none.
-@pytest.mark.parametrize("kinds, outage_count", [(["plain_nginx"], 1),
-                                                 (["nginx", "haproxy", "direct"], None)])
-def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path, kinds, outage_count):
+def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path):
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
-    drivers = {language: commands(language)[0] for language in ("go", "node", "java")}
+    drivers = {language: commands(language)[0] for language in LANGUAGES}
     cell = stack.enter_context(WatchedCell(nodes=3))
     wait_ready(cell)
-    ways = {kind: cell.endpoints if kind == "direct"
-            else stack.enter_context(balancer(kind, cell, tmp_path)) for kind in kinds}
+    ways = {kind: stack.enter_context(balancer(kind, cell, tmp_path))
+            for kind in ("nginx", "haproxy")} | {"direct": cell.endpoints}
     clients, grants = {}, {}
     for language, way in itertools.product(drivers, ways):
         who = f"{language}/{way}"
@@ -124,7 +119,7 @@ def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path, kinds, outa
         contenders += [pool.submit(take_in_bursts, client, who, stopping)
                        for who, client in clients.items()]
         try:
-            for outage in itertools.islice(outages(cell), outage_count):
+            for outage in outages(cell):
                 lost = [name for name, grant in grants.items() if grant.lost.done()]
                 assert not lost, (outage, len(lost), {name.rpartition("/")[0] for name in lost},
                                   grants[lost[0]].release().reply())
@@ -132,7 +127,6 @@ def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path, kinds, outa
             stopping.set()
     for contender in contenders:
         contender.result()
-    assert (tmp_path / f"{kinds[0]}.conf.batches").read_text(), "no batch passed through nginx"
 
     api = apis(cell)[0]
     for name, grant in grants.items():

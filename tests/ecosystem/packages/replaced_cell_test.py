@@ -1,6 +1,7 @@
 """Observers, campaigns and registrations whose endpoints lead to other cells for over 30 s."""
 
-import json
+import itertools
+import threading
 import time
 
 import pytest
@@ -30,11 +31,6 @@ class Programs:
     registrations of one key. The standby's lease outlasts the test."""
 
     def __init__(self, name, gateway, commands, connect_all, api, stack):
-        def until_rerouted(_, forward):
-            """A long poll that outlived the route could still bring a standby its grant."""
-            response = forward()
-            return response if gateway.rule is until_rerouted else None
-        gateway.rule = until_rerouted
         self.gateway, self.clients = gateway, connect_all(gateway.address)
         drivers = [stack.enter_context(Driver(commands(language)[0], gateway.address))
                    for language in LANGUAGES]
@@ -57,57 +53,48 @@ class Programs:
         self.registrations = self.leaders + self.standbys
         self.calls = self.observers + self.registrations
 
-    def route(self, other):
-        self.gateway.rule = lambda _, forward: forward(other.endpoints)
 
-
-def between_outages(other):
+def alternate(gateway, other, is_over):
     """The other cell responds for 8 s, and then the programs' own for 20 s, with 503. That is long
-    enough for every call to retry. Taking turns by request could show one call only the other."""
-    began = time.monotonic()
-
-    def rule(_, forward):
-        return forward(other.endpoints) if (time.monotonic() - began) % 28 < 8 else UNAVAILABLE
-    return rule
-
-
-def with_late_openings(other):
-    """Only openings reach the programs' own cell, and their leases have expired on arrival."""
-    def rule(step, forward):
-        if step != "open":
-            return forward(other.endpoints)
-        status, body = forward()
-        time.sleep(0.01)
-        return status, json.dumps({**json.loads(body), "validForMs": 1}).encode()
-    return rule
+    enough for every call to retry."""
+    own = gateway.node
+    gateway.rule = lambda _, forward: (
+        UNAVAILABLE if gateway.serving.connection.node == own else forward())
+    for node, seconds in itertools.cycle([(other.endpoints, 8), (own, 20)]):
+        gateway.route(node)
+        if is_over.wait(seconds):
+            break
+    gateway.pass_all()
+    gateway.route(own)
 
 
 def test_only_a_restore_ends_registrations_and_any_other_cell_ends_observers(
         commands, connect_all, cell, copy, stray, stack):
-    def programs(name, own=cell, names_cell=True):
-        gateway = stack.enter_context(Gateway(own.endpoints, names_cell=names_cell))
+    def programs(name, own=cell):
+        gateway = stack.enter_context(Gateway(own.endpoints))
         return Programs(name, gateway, commands, connect_all, apis(own)[0], stack)
 
-    restored, headerless, late, unrelated, older, leaderless = scenes = [
-        programs("restored"), programs("headerless", names_cell=False), programs("late"),
-        programs("unrelated"), programs("older", own=copy), programs("leaderless")]
+    restored, unrelated, older, leaderless = scenes = [
+        programs("restored"), programs("unrelated"), programs("older", own=copy),
+        programs("leaderless")]
     for scene in scenes:
         scene.register()
     began = time.monotonic()
-    restored.route(copy)
-    headerless.route(copy)
-    late.gateway.rule = with_late_openings(copy)
-    unrelated.route(stray)
-    older.route(cell)
-    leaderless.gateway.rule = between_outages(copy)
+    restored.gateway.route(copy.endpoints)
+    unrelated.gateway.route(stray.endpoints)
+    older.gateway.route(cell.endpoints)
+    is_over = threading.Event()
+    alternating = threading.Thread(target=alternate, args=(leaderless.gateway, copy, is_over))
+    alternating.start()
+    stack.callback(alternating.join)
+    stack.callback(is_over.set)
     for leader in (each for scene in scenes for each in scene.leaders):
         leader.expect_stop_signal()
         leader.finish()
     wait_for(lambda: any(call.is_over for scene in scenes for call in scene.calls), "one fails", 60)
     assert time.monotonic() - began > GIVE_UP_S - 1
 
-    # The late openings of a leader must not reset the count of its client's standby.
-    for call in restored.registrations + headerless.leaders + late.standbys:
+    for call in restored.registrations:
         wait_for(lambda each=call: each.is_over, f"call {call.id} of {call.driver} fails", 90)
         kind, text = call.reply()
         assert kind in ("unavailable", "failed") and RESTORED in text, (call.driver, kind, text)
@@ -125,8 +112,9 @@ def test_only_a_restore_ends_registrations_and_any_other_cell_ends_observers(
         assert not client.warnings("unwanted"), client
     assert not any(client.warnings("restored") for client in older.clients)
     survivors = unrelated.registrations + older.registrations + leaderless.calls
-    for scene in unrelated, older, leaderless:
-        scene.gateway.pass_all()
+    unrelated.gateway.route(cell.endpoints)
+    older.gateway.route(copy.endpoints)
+    is_over.set()
     for standby in unrelated.standbys + older.standbys + leaderless.standbys:
         standby.expect_work()
     assert not [(call.driver, call.reply()) for call in survivors if call.is_over]

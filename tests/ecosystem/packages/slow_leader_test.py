@@ -5,7 +5,7 @@ import concurrent.futures
 import pytest
 
 from cell import Cell
-from driver import Driver
+from driver import LANGUAGES, Driver
 from http_api import JSON, Api
 from late_proxy import LateProxy
 
@@ -32,7 +32,7 @@ def fixture_route(stack):
 def test_holders_keep_their_locks(commands, route, stack):
     follower, to_leader = route
     drivers = {language: stack.enter_context(Driver(commands(language)[0], follower))
-               for language in ("go", "node", "java")}
+               for language in LANGUAGES}
     grants = {language: driver.hold(language, ttl=TTL_S * 1000)
               for language, driver in drivers.items()}
     to_leader.delay_s = DELAY_S

@@ -31,7 +31,7 @@ class Peer:
 
     def __init__(self, protocol, reader, writer, pace=at_once):
         self.protocol, self._reader, self._writer, self._pace = protocol, reader, writer, pace
-        self.pongs, self.close_code = [], None  # as received
+        self.pongs = []  # the payloads that it has received
         self._events, self._output = collections.deque(), asyncio.Queue()
         self._writing = asyncio.create_task(self._write())
 
@@ -68,7 +68,6 @@ class Peer:
         while True:
             frame = await self.next_event()
             if frame.opcode is Opcode.CLOSE:
-                self.close_code = self.protocol.close_rcvd.code
                 raise EOFError
             if frame.opcode is Opcode.TEXT:
                 raise ProtocolError("a text message")
@@ -94,6 +93,16 @@ class Peer:
                 self.protocol.send_continuation(message[first:first + fragment_bytes],
                                                 fin=first >= len(message))
         self.flush()
+
+    def ping(self, payload):
+        if not self.protocol.close_sent:
+            self.protocol.send_ping(payload)
+            self.flush()
+
+    def send_close(self, code):
+        if not self.protocol.close_sent:
+            self.protocol.send_close(code, "the proxy is restarting")
+            self.flush()
 
     def flush(self):
         for data in self.protocol.data_to_send():

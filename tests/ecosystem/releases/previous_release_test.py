@@ -138,6 +138,13 @@ def test_http(check, path):
     check(path)
 
 
+@each_file("tests/ecosystem/packages/locks_test.py", "tests/ecosystem/packages/tls_test.py",
+           is_long=True)
+def test_go_node_and_java(check, path):
+    """These build the release's own clients."""
+    check(path)
+
+
 @pytest.mark.parametrize("name, changed, expected", [
     ("keys", "modes", True), ("keys", "keys", False), ("aio_same", "keys", False),
     ("interface", "keys", False), ("pytest_plugin", "keys", False)])

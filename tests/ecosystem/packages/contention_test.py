@@ -1,5 +1,5 @@
-"""Many callers of one client compete for few locks, with batches and the leader hint in use, while
-responses are lost and the leader is killed."""
+"""Many callers of one client compete for few locks, while streams break and the leader is killed.
+"""
 
 import itertools
 import random
@@ -41,7 +41,7 @@ class Workers:
         with self.client.together():
             for lock in self._holding.keys() - dict(granted).keys():
                 self._releasing.append(self._holding.pop(lock).release())
-            # Idle workers begin in groups, as a batch needs changes that begin together.
+            # Idle workers begin in groups, so that a broken stream takes many changes with it.
             if (idle := workers - self._count()) >= 12:
                 for lock in self._draw.choices([f"hot/{n}" for n in range(LOCKS)], k=idle):
                     self._acquiring.append((lock, self.client.lock(lock, ttl=60_000)))
@@ -52,17 +52,16 @@ class Workers:
 
 
 class Losses:
-    """A rule that loses the response to every third batch, and to every 20th single change."""
+    """A rule that breaks the stream after the node has applied every 40th change."""
 
     def __init__(self):
-        self.batches = 0  # whose responses were lost
-        self._turns = {True: itertools.cycle(range(3)), False: itertools.cycle(range(20))}
+        self.count, self._turns = 0, itertools.cycle(range(40))
 
-    def __call__(self, changes, forward):
-        answer, is_batch = forward(), changes[0].is_batched
-        if next(self._turns[is_batch]) != 1:
-            return answer
-        self.batches += is_batch
+    def __call__(self, step, forward):
+        response = forward()
+        if step not in ("acquire", "release") or next(self._turns) != 1:
+            return response
+        self.count += 1
         return None
 
 
@@ -88,20 +87,15 @@ def test_holders_exclude_each_other_and_tokens_increase(start, stack, request, s
     leader = cell.wait_leader(timeout=60)
     gateways, losses = in_front_of(cell, stack, contexts), Losses()
     for gateway in gateways.values():
-        gateway.change_rule = losses
+        gateway.rule = losses
     order = sorted(gateways, key=lambda i: i == leader)
     workers = Workers(start(",".join(gateways[i].address for i in order),
                             files and variables(files)))
 
-    for count in range(16, WORKERS, 16):  # the gateways can't take all handshakes at once
-        grants = workers.grants + 8
-        wait_for(lambda count=count, grants=grants: workers.step(count) and workers.grants > grants,
-                 "the first workers get their locks", 120, 0.02)
-
     def work():
-        grants, lost = workers.grants + WORKERS, losses.batches + 2
-        wait_for(lambda: workers.step() and workers.grants >= grants and losses.batches >= lost,
-                 lambda: f"{workers.grants} grants, {losses.batches} lost batches", 120, 0.02)
+        grants, lost = workers.grants + WORKERS, losses.count + 2
+        wait_for(lambda: workers.step() and workers.grants >= grants and losses.count >= lost,
+                 lambda: f"{workers.grants} grants, {losses.count} broken streams", 120, 0.02)
     work()
     cell.kill(killed := cell.wait_leader(timeout=60))
     work()
