@@ -16,8 +16,6 @@ const (
 	longestSpare = 5 * time.Second
 	// Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 	withdrawWithin = 5 * time.Second
-	// This long before Close gives up, it ends the retry delays, for a last attempt of each request.
-	lastClosesFrom = 1500 * time.Millisecond
 )
 
 // Client acquires locks from one cell. It is safe for concurrent use. Each grant has its own
@@ -97,7 +95,6 @@ func (c *Client) Close() error {
 	defer c.cell.log.flush()
 	defer c.cell.close()
 	impatience := afterFunc(closeWithin, c.cell.cancel)
-	defer afterFunc(closeWithin-lastClosesFrom, c.cell.delay.endAll).Stop()
 	c.pending.Wait()
 	if !impatience.Stop() {
 		return c.cell.unreachable(ErrUnavailable)
@@ -209,11 +206,11 @@ func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
 
 // reuseOrOpen prefers the most recently used idle session, so that surplus sessions time out.
 func (c *Client) reuseOrOpen(ctx context.Context, t terms) (*Session, error) {
-	files := c.cell.pool.credentials.current()
+	files := c.cell.credentials.current()
 	c.mutex.Lock()
 	for len(c.idle[t]) > 0 {
 		s := c.takeIdle(t, len(c.idle[t])-1)
-		if s.lease.files == files {
+		if s.lease.files == nil || s.lease.files == files {
 			c.mutex.Unlock()
 			return s, nil
 		}

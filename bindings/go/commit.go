@@ -10,8 +10,8 @@ import (
 // exhaust a quota of leases, and take all of maxOpenings, which some releases need.
 const maxWrites = 32
 
-// The limit on writes whose values exceed largeWriteBytes, including those of grants. Many uploads
-// would all be overdue on a low-bandwidth link, and their retries would congest it.
+// The limit on writes whose values exceed largeWriteBytes, including those of grants. On a
+// low-bandwidth link, more uploads would delay the reads that share their stream.
 const maxLargeWrites, largeWriteBytes = 4, 16 << 10
 
 var (
@@ -213,7 +213,7 @@ func (s *Session) txnRequest(body *change) request {
 	body.Seq = s.seq.Add(1)
 	text, _ := json.Marshal(body) // can't fail: only strings, numbers and lists
 	r := s.lease.request("/txn", encoded(text))
-	r.isAboutKeys, r.upload = true, uploadTime(text)
+	r.isAboutKeys = true
 	return r
 }
 

@@ -165,9 +165,3 @@ func readPEM(setting, file string) ([]byte, error) {
 	// BOM or was appended to a file that didn't end with one.
 	return bytes.ReplaceAll(text, []byte("-----BEGIN"), []byte("\n-----BEGIN")), err
 }
-
-// isTLSRefusal reports whether either side rejected the other's certificate or protocol.
-func isTLSRefusal(err error) bool {
-	// Go 1.19 has no common type for these errors.
-	return strings.Contains(err.Error(), "x509: ") || strings.Contains(err.Error(), "tls: ")
-}

@@ -36,10 +36,8 @@ func (c *Client) Describe(ctx context.Context, name string) (LockInfo, error) {
 
 // readLock reads a lock from the client's own cell.
 func (c *Client) readLock(ctx context.Context, name string) (got *answer, _ error) {
-	asked := lockRead(name)
-	asked.needsOrigin = true
 	err := c.read(ctx, name, func(ctx context.Context) (err error) {
-		if got, err = c.cell.askOrGiveUp(ctx, asked); err != nil {
+		if got, err = c.cell.askOrGiveUp(ctx, lockRead(name)); err != nil {
 			return err
 		}
 		return c.cell.confirmOrigin(ctx, got)

@@ -89,8 +89,8 @@ func (a *answer) leader() *Leader {
 
 // confirmOrigin binds the client to the cell that served its first read, as a first lock would.
 func (c *cell) confirmOrigin(ctx context.Context, got *answer) error {
-	if got.origin == "" {
+	if got.stream == nil || got.origin == noCell { // the client was rejected, or the node is new
 		return nil
 	}
-	return c.confirm(ctx, got.origin)
+	return c.confirm(ctx, got.origin, got.stream.set)
 }

@@ -32,15 +32,14 @@ var (
 
 // endpoint is one entry of Config.Endpoints, with its addresses.
 type endpoint struct {
-	url      *url.URL
-	port     string
-	socket   string        // the path, if it is a unix socket
-	resolved chan struct{} // closed after the first DNS lookup
+	url    *url.URL
+	port   string
+	socket string // the path, if it is a unix socket
 
-	mutex     sync.Mutex
-	addresses []string
-	resolveAt time.Duration
-	resolving bool
+	mutex      sync.Mutex
+	addresses  []string // until a lookup succeeds, the host name itself
+	isResolved bool     // the first lookup has finished, or none is needed
+	resolveAt  time.Duration
 }
 
 // target is one address of an endpoint.
@@ -76,7 +75,7 @@ func takeCell(texts []string) (addresses []string, id string, err error) {
 }
 
 func newEndpoint(text string, hasTLS bool) (*endpoint, error) {
-	e := &endpoint{resolved: make(chan struct{})}
+	e := &endpoint{}
 	full, isBare := text, !strings.Contains(text, "://")
 	if strings.HasPrefix(text, "unix:") {
 		e.socket, full = strings.TrimPrefix(text, "unix:"), "http://localhost"
@@ -97,8 +96,7 @@ func newEndpoint(text string, hasTLS bool) (*endpoint, error) {
 	}
 	e.addresses = []string{e.url.Hostname()}
 	if e.socket != "" || net.ParseIP(e.url.Hostname()) != nil {
-		e.resolving = true // stays set: a socket or an IP address needs no lookup
-		close(e.resolved)
+		e.isResolved, e.resolveAt = true, never
 	}
 	return e, nil
 }
@@ -149,18 +147,22 @@ func preferTCP(endpoints []*endpoint) []*endpoint {
 
 func (e *endpoint) usesTLS() bool { return e.url.Scheme == "https" }
 
-// targets appends the last known addresses. It never waits for DNS, which would delay renewals.
-func (e *endpoint) targets(ctx context.Context, all []target) []target {
+// targets returns the last known addresses. It never waits for DNS, which would delay renewals, but
+// starts a lookup if one is due, and calls onResolved after it.
+func (e *endpoint) targets(ctx context.Context, onResolved func()) (all []target, isResolved bool) {
 	e.mutex.Lock()
 	defer e.mutex.Unlock()
-	if !e.resolving && now() >= e.resolveAt {
-		e.resolving = true
-		go e.resolve(ctx)
+	if now() >= e.resolveAt {
+		e.resolveAt = never
+		go func() {
+			e.resolve(ctx)
+			onResolved()
+		}()
 	}
 	for _, address := range e.addresses {
 		all = append(all, target{e, address})
 	}
-	return all
+	return all, e.isResolved
 }
 
 // isCurrent is false once the endpoint's name no longer resolves to the address.
@@ -183,15 +185,12 @@ func (e *endpoint) resolve(ctx context.Context) {
 	if err == nil && len(addresses) > 0 { // with "hosts: files", Go 1.19 may return nil, nil
 		e.addresses = addresses
 	}
-	if e.resolveAt == 0 {
-		close(e.resolved)
-	}
-	e.resolving, e.resolveAt = false, now()+resolveEvery
+	e.isResolved, e.resolveAt = true, now()+resolveEvery
 }
 
-func (e *endpoint) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if e.socket != "" {
-		network, address = "unix", e.socket
+func (t target) connect(ctx context.Context) (net.Conn, error) {
+	if t.socket != "" {
+		return new(net.Dialer).DialContext(ctx, "unix", t.socket)
 	}
-	return (&net.Dialer{Timeout: longestAttempt}).DialContext(ctx, network, address)
+	return new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(t.address, t.port))
 }

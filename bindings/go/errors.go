@@ -91,8 +91,16 @@ func rewordLoss(format, lock string, err error) error {
 	return err
 }
 
-// foreignCellError marks a response from a cell other than the client's own. Such a response counts
-// as no response from that address.
+// addressError is the failure of a stream or of an attempt.
+type addressError struct {
+	host  string
+	cause error
+}
+
+func (e *addressError) Error() string { return e.host + ": " + e.cause.Error() }
+func (e *addressError) Unwrap() error { return e.cause }
+
+// foreignCellError marks a node of a cell other than the client's own, which counts as unreachable.
 type foreignCellError struct{ cause error }
 
 func (e *foreignCellError) Error() string { return e.cause.Error() }

@@ -128,7 +128,7 @@ func (g *Grant) sendRelease() error {
 		// A release request would free the lock before its minimum hold time, and leave published
 		// keys behind, so close the lease instead. Closing doesn't report a lost lock, so renew
 		// first to detect that.
-		r := s.lease.freeingRequest("/renew", fields{})
+		r := s.lease.request("/renew", fields{})
 		r.check = checkRenewal
 		_, err = s.lease.post(ctx, r)
 		if err == nil {

@@ -96,7 +96,7 @@ type asker func(context.Context, request) (*answer, error)
 // askOrGiveUp is the asker of Get and List.
 func (k *Keys) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
 	c := k.client.cell
-	r.needsOrigin, r.givesUp = true, true
+	r.givesUp = true
 	got, err := c.askWithinLimit(ctx, r)
 	if err != nil {
 		return nil, err

@@ -27,13 +27,11 @@ type keysObserver struct {
 }
 
 func (o *keysObserver) run(ctx context.Context) error {
-	d := &o.client.cell.descriptors
-	defer d.enter(&d.waiters, o)()
 	m := &mirror{prefix: o.prefix, ask: o.ask}
 	err := m.load(ctx)
 	for err == nil {
 		if err = o.report(m.keys); err == nil {
-			err = m.follow(ctx, d.nextWait(ctx, o, longestWait))
+			err = m.follow(ctx, longestWait)
 		}
 	}
 	return err

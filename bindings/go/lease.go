@@ -23,7 +23,6 @@ type terms struct{ ttl, minHold time.Duration }
 type schedule struct {
 	sent              time.Duration // send time of the attempt that last extended the lease
 	renewAt, deadline time.Duration
-	pollOverdueAt     time.Duration // 0 unless a poll last extended the lease, and it has no lock
 	holdUntil         time.Duration // when the grant's maximum hold time ends, or 0 without one
 }
 
@@ -33,7 +32,7 @@ type lease struct {
 	cell       *cell
 	id         string
 	number     string          // the lease's own ID, which a put needs for an ephemeral key
-	files      *tls.Config     // the TLS configuration from before the lease was opened
+	files      *tls.Config     // those of the stream that opened the lease; nil without TLS
 	forOneHold bool            // the lease ends if one of its locks is force-released
 	ctx        context.Context // cancelled when the lease ends
 	cancel     context.CancelFunc
@@ -52,13 +51,12 @@ func sessionPath(id string) string { return "/v1/sessions/" + id }
 // openLease opens a lease. If adopt is set, the lease serves one grant at a time. If the caller
 // gives up but the lease opens anyway, adopt receives the lease, and must still confirm its cell.
 func openLease(ctx context.Context, c *cell, t terms, adopt func(*lease)) (*lease, error) {
-	files := c.pool.credentials.current()
 	start := func(got *answer) *lease {
-		l := &lease{terms: t, cell: c, id: got.Session, files: files, forOneHold: adopt != nil,
+		l := &lease{terms: t, cell: c, id: got.Session, files: got.stream.files, forOneHold: adopt != nil,
 			number: got.Lease, tokens: map[uint64]bool{}}
 		l.ctx, l.cancel = context.WithCancel(c.ctx)
 		l.extend(got)
-		c.renewer.add(l)
+		c.renewer.schedule(l, 0)
 		return l
 	}
 	r := request{
@@ -88,7 +86,7 @@ func openLease(ctx context.Context, c *cell, t terms, adopt func(*lease)) (*leas
 }
 
 func (l *lease) confirmCell(ctx context.Context) error {
-	err := l.cell.confirm(ctx, cellOfSession(l.id))
+	err := l.cell.confirm(ctx, cellOfSession(l.id), l.cell.main)
 	if err == nil {
 		l.cell.noteOwnLease(l.number)
 	}
@@ -135,18 +133,16 @@ func (l *lease) scheduleAt(at time.Duration) (_ schedule, isAlive bool) {
 	return l.schedule, l.errLocked(at) == nil
 }
 
-func (l *lease) currentDeadline() time.Duration {
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	return l.deadline
-}
-
 func (l *lease) errLocked(at time.Duration) error {
 	if l.ended == nil && l.holdUntil != 0 && at >= l.holdUntil {
 		l.endLocked(because(ErrLost, errMaxHold))
 	}
 	if l.ended == nil && at >= l.deadline {
-		l.endLocked(because(ErrLost, l.cell.explain(errDeadline, l.failure)))
+		cause := l.failure
+		if cause == nil { // no renewal has had a stream
+			cause = l.cell.lastFailure()
+		}
+		l.endLocked(because(ErrLost, l.cell.explain(errDeadline, cause)))
 	}
 	return l.ended
 }
@@ -207,14 +203,6 @@ func (l *lease) holds(token uint64) bool {
 	return l.errLocked(now()) == nil && l.tokens[token]
 }
 
-// isReplaceable reports whether the lease holds no lock, and a Client would open another after its
-// loss. A Session has only one lease.
-func (l *lease) isReplaceable() bool {
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	return l.forOneHold && len(l.tokens) == 0
-}
-
 // knows reports whether the token was returned to the application, even if the lease has ended.
 func (l *lease) knows(token uint64) bool {
 	l.mutex.Lock()
@@ -247,13 +235,6 @@ func (l *lease) knownTokens() (known []uint64) {
 
 func (l *lease) request(route string, body any) request {
 	return request{method: http.MethodPost, path: sessionPath(l.id) + route, body: body, ttl: l.ttl}
-}
-
-// freeingRequest returns a request that is part of a release or a withdrawal.
-func (l *lease) freeingRequest(route string, body any) request {
-	r := l.request(route, body)
-	r.frees = l
-	return r
 }
 
 // post sends a request, which also renews the lease. "queued" doesn't count as an error.
@@ -290,15 +271,16 @@ func (l *lease) extend(got *answer) {
 	if got.deadline() <= l.deadline {
 		return
 	}
-	l.sent, l.deadline, l.renewAt, l.failure = got.sent, got.deadline(), got.sent+l.ttl/3, nil
-	if l.pollOverdueAt = 0; got.Error != nil && len(got.Holds) == 0 { // "queued"
-		l.pollOverdueAt = now() + shorter(l.ttl/3, longestWait) + attemptTimeout(l.ttl)
-	}
-	// G11: renew before the leader checkpoints this long lease (L5). A later renewal would have to
+	l.sent, l.deadline, l.renewAt, l.failure = got.sent, got.deadline(), got.sent+l.renewEvery(), nil
+}
+
+func (l *lease) renewEvery() time.Duration {
+	// G11: renew before the leader checkpoints a long lease (L5). A later renewal would have to
 	// cancel the checkpoint, which takes a disk write.
 	if l.ttl >= time.Minute {
-		l.renewAt = got.sent + shorter(l.ttl/5, 48*time.Second)
+		return shorter(l.ttl/5, 48*time.Second)
 	}
+	return l.ttl / 3
 }
 
 func (l *lease) dropMissing(known []uint64, got *answer) {

@@ -28,7 +28,7 @@ type mirror struct {
 	keys   []KeyValue // sorted by name
 	cursor uint64     // keys reflects all events up to this revision
 
-	rulesVersion string // of the pages since the listing began; empty if that is unknown
+	rulesVersion string // of the pages since the listing began; empty before the first
 }
 
 // load replaces the copy. It starts over if the copy becomes outdated meanwhile.
@@ -38,7 +38,7 @@ func (m *mirror) load(ctx context.Context) error {
 		if err := m.loadOnce(ctx); !isOutdated(err) {
 			return err
 		}
-		sleep(ctx, began+attemptTimeout(defaultTTL)-now())
+		sleep(ctx, began+patienceFor(defaultTTL)-now())
 	}
 }
 
@@ -70,7 +70,7 @@ func (m *mirror) follow(ctx context.Context, wait time.Duration) error {
 	if !isOutdated(err) {
 		return err
 	}
-	sleep(ctx, began+attemptTimeout(defaultTTL)-now())
+	sleep(ctx, began+patienceFor(defaultTTL)-now())
 	return m.load(ctx)
 }
 
@@ -202,15 +202,13 @@ func hasItems(page *keysAnswer) bool { return page.Items != nil }
 
 // page fails if the access rules have changed, since they decide which keys and events it shows.
 func (m *mirror) page(ctx context.Context, r request) (*keysAnswer, error) {
-	r.cancelsAttempts = true // another copy of this page would slow down the next one
 	got, err := m.ask(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	// A node of release 0.9.0 sends no version, and may serve some of the pages during an upgrade.
 	if version := got.keys.RulesVersion; m.rulesVersion == "" {
 		m.rulesVersion = version
-	} else if version != "" && version != m.rulesVersion {
+	} else if version != m.rulesVersion {
 		return nil, errRulesChanged
 	}
 	return got.keys, nil

@@ -42,12 +42,9 @@ type observer struct {
 
 	hasReported bool
 	last        Leader // the zero value if there was no leader
-	newestTerm  uint64
 }
 
 func (o *observer) run(ctx context.Context) error {
-	d := &o.client.cell.descriptors
-	defer d.enter(&d.waiters, o)()
 	for {
 		// The sleeps below are measured from this time, so they delay only an iteration that ends
 		// quickly.
@@ -56,7 +53,7 @@ func (o *observer) run(ctx context.Context) error {
 		case err == nil:
 			sleep(ctx, began+shortWait-now())
 		case hasCode(err, "compacted"):
-			sleep(ctx, began+attemptTimeout(defaultTTL)-now())
+			sleep(ctx, began+patienceFor(defaultTTL)-now())
 		default:
 			return err
 		}
@@ -104,7 +101,7 @@ func (o *observer) poll(ctx context.Context, cursor string) (*answer, error) {
 		method: http.MethodGet, ttl: defaultTTL,
 		path: fmt.Sprintf("/v1/events?name=%s&after=%s&limit=%d",
 			url.QueryEscape(o.name), url.QueryEscape(cursor), eventsPerPoll),
-		wait:  o.client.cell.descriptors.nextWait(ctx, o, longestWait),
+		wait:  longestWait,
 		check: func(got *answer) error { return checkCursor(got, got.Upto) },
 	})
 }
@@ -118,24 +115,14 @@ func checkCursor(got *answer, cursor string) error {
 
 // report reads the lock, and calls onChange if its state differs from the last one reported.
 func (o *observer) report(ctx context.Context) error {
-	asked := lockRead(o.name)
-	checkLock, newestTerm := asked.check, o.newestTerm
-	asked.check = func(got *answer) error {
-		// Reject an older term. Reads are linearizable, but a response without the Holdfast-Cell
-		// header may come from a restored copy of the cell.
-		if leader := got.leader(); leader != nil && leader.Token < newestTerm {
-			return errors.New("the response is stale: it shows an earlier leader")
-		}
-		return checkLock(got)
-	}
-	got, err := o.ask(ctx, asked)
+	got, err := o.ask(ctx, lockRead(o.name))
 	if err != nil {
 		return err
 	}
 	var state Leader
 	leader := got.leader()
 	if leader != nil {
-		state, o.newestTerm = *leader, leader.Token
+		state = *leader
 	}
 	if o.hasReported && state.Token == o.last.Token && state.Value == o.last.Value {
 		return nil
@@ -157,7 +144,6 @@ func (c *Client) askAsObserver(
 	if err := ctx.Err(); err != nil { // it expired in the callback or in a pause, not in a request
 		return nil, err
 	}
-	r.needsOrigin, r.cancelsAttempts = true, true
 	// Before the first report, a TLS error suggests misconfiguration. Later it counts as an outage.
 	r.givesUp = !hasReported
 	defer afterFunc(giveUpAfter, func() { c.cell.log.unanswered(name, c.cell.describeOutage()) }).Stop()

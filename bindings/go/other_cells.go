@@ -112,9 +112,9 @@ func (w *waitingCall) count(response error) {
 		w.since = now()
 	}
 	w.latest = response
-	// The timer starts only when the backoff may delay the next response beyond the limit. One
+	// The timer starts only when a pause may delay the next response beyond the limit. One
 	// stray response at the start of an outage therefore doesn't fail the call.
-	if left := w.since + giveUpAfter - now(); left <= longestDelay && w.timer == nil {
+	if left := w.since + giveUpAfter - now(); left <= longestPause && w.timer == nil {
 		w.timer = afterFunc(left, w.giveUp)
 	}
 }

@@ -15,10 +15,10 @@ type outage []addressFailure
 type addressFailure struct {
 	target
 	err      error // the latest error; nil if the address has only been unresponsive
-	isSilent bool  // an attempt has become overdue since that error
+	isSilent bool  // it has been unresponsive since that error
 }
 
-// with records an error, or an overdue attempt if err is nil. It forgets addresses that have been
+// with records an error, or a silence if err is nil. It forgets addresses that have been
 // removed from DNS.
 func (o outage) with(t target, err error) outage {
 	var kept outage
@@ -91,11 +91,11 @@ func (f addressFailure) text() string {
 	return text
 }
 
-// noteSilence records an overdue attempt for error messages.
-func (c *cell) noteSilence(t target) {
+// noteAddress records an address's failure for error messages, or its silence if err is nil.
+func (c *cell) noteAddress(t target, err error) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	c.outage = c.outage.with(t, nil)
+	c.outage = c.outage.with(t, err)
 }
 
 // describeOutage returns each endpoint's failure, or an empty string if there is none.
@@ -131,8 +131,8 @@ func (timeoutError) Temporary() bool { return true }
 func (c *cell) unreachable(kind error) error { return c.explain(kind, c.lastFailure()) }
 
 // unanswered returns the error of a request whose context is done, whether the request was sent or
-// was waiting for others. An expired deadline matches errRequestTimeout even if no attempt is
-// overdue yet, so a call must first check that its context is live.
+// was waiting for others. An expired deadline matches errRequestTimeout even if no stream is
+// silent yet, so a call must first check that its context is live.
 func (c *cell) unanswered(ctx context.Context) error {
 	err := c.unreachable(ctx.Err())
 	if err == context.DeadlineExceeded {

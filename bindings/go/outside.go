@@ -3,8 +3,6 @@ package holdfast
 import (
 	"context"
 	"hash/maphash"
-	"net/http"
-	"runtime"
 	"time"
 )
 
@@ -15,9 +13,7 @@ var (
 	newTimer    = time.NewTimer
 	afterFunc   = func(d time.Duration, f func()) funcTimer { return time.AfterFunc(d, f) }
 	withTimeout = context.WithTimeout
-	timeUntil   = time.Until
-	yield       = runtime.Gosched
-	roundTrip   = (*http.Transport).RoundTrip
+	dial        = dialWebSocket
 	// Go 1.19's math/rand has the same seed in every process.
 	random = func() uint64 { return new(maphash.Hash).Sum64() }
 )

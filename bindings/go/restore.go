@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -10,9 +11,8 @@ import (
 // restoreCheck tells a restore of the client's cell from an older copy, such as the cell from which
 // the client's own was restored. Their IDs look alike, but only a restore has a higher revision.
 type restoreCheck struct {
-	ownRevision uint64        // a revision of the client's own cell, or 0 if none is known
-	id          string        // of the latest copy that has shown a higher revision, or empty
-	nextAt      time.Duration // the earliest time for the next status request
+	ownRevision uint64 // a revision of the client's own cell, or 0 if none is known
+	id          string // of the latest copy that has shown a higher revision, or empty
 }
 
 // copyError marks a response from a copy of the client's own cell, which may be older or newer.
@@ -49,27 +49,25 @@ func (c *cell) noteOwnLease(number string) {
 	}
 }
 
-// checkForRestore asks t for its revision in the background, if err shows that t belongs to a copy
-// that isn't known to be a restore. The caller must hold c.mutex.
-func (c *cell) checkForRestore(t target, err error) {
-	found, own := asCopy(err), c.restore.ownRevision
-	if found == nil || found.isRestore || own == 0 || now() < c.restore.nextAt {
+// checkForRestore asks the node of s for its revision, if err shows that it belongs to a copy that
+// isn't known to be a restore. The caller must hold the mutex of the stream's set.
+func (c *cell) checkForRestore(at time.Duration, s *stream, err error) {
+	c.mutex.Lock()
+	own := c.restore.ownRevision
+	c.mutex.Unlock()
+	found := asCopy(err)
+	if found == nil || found.isRestore || own == 0 {
 		return
 	}
-	c.restore.nextAt = now() + surveyWithin
-	go func() {
-		ctx, cancel := withTimeout(c.ctx, surveyWithin)
-		defer cancel()
-		asked := statusRequest
-		asked.acceptsAnyCell = true
-		status, err := c.pool.try(ctx, t, asked)
-		if err != nil || status.Cell != found.other {
-			return
+	s.send(at, message{line: "GET /v1/status?stale=true"}, func(got outcome) {
+		var status struct {
+			Revision uint64 `json:",string"`
 		}
-		if revision, err := strconv.ParseUint(status.Revision, 10, 64); err == nil && revision > own {
+		if got.origin == found.other && json.Unmarshal(got.body, &status) == nil &&
+			status.Revision > own {
 			c.mutex.Lock()
 			defer c.mutex.Unlock()
-			c.restore.id = status.Cell
+			c.restore.id = found.other
 		}
-	}()
+	})
 }

@@ -13,7 +13,6 @@ const (
 	// The wait of an acquire's first request. It is short, so that a hung node is detected quickly.
 	shortWait   = 100 * time.Millisecond
 	longestWait = 5 * time.Second
-	pollEvery   = time.Second // for a waiter that can't long-poll for lack of descriptors
 	closeWithin = 10 * time.Second
 )
 
@@ -108,10 +107,8 @@ func (s *Session) Close() error {
 // by the cell, the outcome is unknown.
 func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 	asked.Seq = s.seq.Add(1)
-	d := &s.lease.cell.descriptors
-	defer d.enter(&d.waiters, s)()
 	r := s.lease.request("/acquire", asked)
-	r.session, r.wait = s.lease.id, shortWait
+	r.wait = shortWait
 	for {
 		got, err := s.lease.post(ctx, r)
 		if err != nil {
@@ -121,19 +118,14 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 			s.lease.setHeld(got.Granted, true)
 			return got.Granted, nil
 		}
-		most := shorter(s.lease.ttl/3, longestWait)
-		if got.isHinted { // the poll goes to the preferred address, which may be hung
-			most = shortWait
-		}
-		r.session, r.wait = "", d.nextWait(ctx, s, most)
+		r.wait = shorter(s.lease.ttl/3, longestWait)
 	}
 }
 
 func (s *Session) release(ctx context.Context, holds []hold) error {
 	s.lease.setHeld(holds, false)
 	for _, h := range holds {
-		r := s.lease.freeingRequest("/release", s.releaseBody(h))
-		r.session = s.lease.id
+		r := s.lease.request("/release", s.releaseBody(h))
 		if _, err := s.lease.post(ctx, r); err != nil {
 			return err
 		}
@@ -149,7 +141,7 @@ func (s *Session) releaseBody(h hold) *change {
 // meanwhile. It also works after the lease's deadline.
 func (s *Session) withdraw(ctx context.Context) error {
 	l := s.lease
-	got, err := l.cell.ask(ctx, ctx, l.freeingRequest("/cancel", &change{Seq: s.seq.Add(1)}))
+	got, err := l.cell.ask(ctx, ctx, l.request("/cancel", &change{Seq: s.seq.Add(1)}))
 	if err != nil {
 		return err
 	}
@@ -160,7 +152,7 @@ func (s *Session) withdraw(ctx context.Context) error {
 		if l.knows(h.Token) {
 			continue
 		}
-		released, err := l.cell.ask(ctx, ctx, l.freeingRequest("/release", s.releaseBody(h)))
+		released, err := l.cell.ask(ctx, ctx, l.request("/release", s.releaseBody(h)))
 		if err != nil {
 			return err
 		}
@@ -174,7 +166,7 @@ func (s *Session) withdraw(ctx context.Context) error {
 func (s *Session) delete(ctx context.Context) error {
 	l := s.lease
 	got, err := l.cell.askInTurn(ctx,
-		request{method: http.MethodDelete, path: sessionPath(l.id), ttl: l.ttl, frees: l})
+		request{method: http.MethodDelete, path: sessionPath(l.id), ttl: l.ttl})
 	if err != nil {
 		return l.cell.unreachable(ErrUnavailable)
 	}

@@ -2,9 +2,7 @@ package holdfast
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 )
@@ -18,13 +16,13 @@ const (
 	surveyAfterAMajority = 250 * time.Millisecond
 )
 
-var statusRequest = request{method: http.MethodGet, path: "/v1/status?stale=true"}
-
-// survey asks every address for its cell ID before the client's first lock. Two cells could grant
-// the same lock, so a client that finds two uses neither.
+// survey waits for every address to report its cell, before the client's first lock or read. Two
+// cells could grant the same lock, so a client that finds two uses neither.
 type survey struct {
-	done chan struct{}
-	err  error
+	id     string
+	endsAt time.Duration
+	done   chan struct{}
+	err    error
 }
 
 // areCopies reports whether one cell was restored from the other, or both from a third.
@@ -48,23 +46,11 @@ func (c *cell) checkFamily(id string) error {
 		fmt.Errorf("a node belongs to cell %.16s, but the endpoints name cell %s", id, c.named)}
 }
 
-// mayBeOtherCell reports whether err may come from a cell other than the pinned one. That includes
-// the rejections unknownHost and unauthenticated, which a node may send without its cell ID.
-func (c *cell) mayBeOtherCell(err error) bool {
-	var refusal *Error
-	return c.named != "" && (isForeign(err) || errors.As(err, &refusal) &&
-		(refusal.Code == "unknownHost" || refusal.Code == "unauthenticated"))
-}
-
-// confirmedID is empty until a survey has confirmed the client's cell.
-func (c *cell) confirmedID() string {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	return c.id
-}
-
 // checkID returns an error if id belongs to a cell other than the client's own.
 func (c *cell) checkID(id string) error {
+	if id == noCell {
+		return nil
+	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if err := c.checkFamily(id); err != nil || c.id == "" || c.id == id {
@@ -76,39 +62,19 @@ func (c *cell) checkID(id string) error {
 	return &foreignCellError{twoCells(c.id, id)}
 }
 
-// askForOrigin identifies the cell behind an address whose response had no Holdfast-Cell header,
-// and fails if that is another cell. It is best effort, because a proxy may not forward the route:
-// without a status, it returns an empty ID and no error.
-func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
-	ctx, cancel := withTimeout(ctx, surveyWithin)
-	defer cancel()
-	asked := statusRequest
-	asked.acceptsAnyCell = true
-	got, err := c.pool.try(ctx, t, asked)
-	if err != nil && (isHungUp(ctx) || isOutOfDescriptors(err)) {
-		// Fail if the client itself cancelled the status request or had no file descriptor for it.
-		// Otherwise a local shortage would let a response from another cell pass unchecked.
-		return "", err
-	}
-	if got == nil || got.Cell == "" {
-		return "", nil
-	}
-	if err := c.checkID(got.Cell); err != nil {
-		return "", &answerError{t.url.Host, http.StatusOK, err}
-	}
-	return got.Cell, nil
-}
-
-// confirm binds the client permanently to the cell with the given ID. It fails if the endpoints
-// also lead to another cell.
-func (c *cell) confirm(ctx context.Context, id string) error {
+// confirm binds the client permanently to the cell with the given ID, which has responded in this
+// set. It fails if the endpoints also lead to another cell.
+func (c *cell) confirm(ctx context.Context, id string, set *streams) error {
 	c.mutex.Lock()
-	if c.survey == nil {
-		c.survey = &survey{done: make(chan struct{})}
-		go c.runSurvey(c.survey, id) // the survey continues if the caller gives up
+	isFirst := c.survey == nil
+	if isFirst {
+		c.survey = &survey{id: id, endsAt: now() + surveyWithin, done: make(chan struct{})}
 	}
 	s := c.survey
 	c.mutex.Unlock()
+	if isFirst {
+		set.startSurvey(s) // it continues if the caller gives up
+	}
 	select {
 	case <-s.done:
 	case <-ctx.Done():
@@ -124,61 +90,55 @@ func (c *cell) confirm(ctx context.Context, id string) error {
 	return nil
 }
 
-func (c *cell) runSurvey(s *survey, id string) {
-	var agreeing []target
-	if agreeing, s.err = c.askAddresses(id); s.err == nil {
-		c.startNearby(agreeing)
+func (set *streams) startSurvey(s *survey) {
+	set.mutex.Lock()
+	defer set.mutex.Unlock()
+	set.survey, set.usedAt = s, now()
+	set.review(set.usedAt)
+}
+
+func (set *streams) reviewSurvey(at time.Duration) {
+	s := set.survey
+	if s == nil {
+		return
 	}
+	all := len(set.addresses)
+	known, agreeing := map[*address]bool{}, map[*address]bool{}
+	for _, a := range set.addresses {
+		if a.failure != nil {
+			known[a] = true
+		}
+	}
+	for _, each := range set.streams {
+		if !each.takesRequests() || each.address.isDropped {
+			continue
+		}
+		if known[each.address] = true; each.Cell == noCell || set.cell.checkFamily(each.Cell) != nil {
+			continue
+		}
+		if each.Cell != s.id {
+			set.finishSurvey(twoCells(s.id, each.Cell))
+			return
+		}
+		if agreeing[each.address] = true; 2*len(agreeing) > all {
+			s.endsAt = shorter(s.endsAt, at+surveyAfterAMajority)
+		} else if each.Members >= all {
+			s.endsAt = shorter(s.endsAt, at+surveyWithMembers)
+		}
+	}
+	if len(known) == all || set.isDue(at, s.endsAt) {
+		set.finishSurvey(nil)
+	}
+}
+
+func (set *streams) finishSurvey(err error) {
+	c, s := set.cell, set.survey
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if s.err == nil {
-		c.id = id
+	if s.err, set.survey = err, nil; err == nil {
+		c.id = s.id
 	} else {
 		c.survey = nil
 	}
 	close(s.done)
-}
-
-// askAddresses returns the addresses that report this cell ID, and fails if one reports another.
-func (c *cell) askAddresses(id string) (agreeing []target, _ error) {
-	lookups, cancel := withTimeout(c.ctx, surveyWithin)
-	defer cancel()
-	for _, e := range c.endpoints {
-		select {
-		case <-e.resolved:
-		case <-lookups.Done():
-		}
-	}
-	targets := c.targets(nil)
-	if len(targets) == 1 {
-		return nil, nil
-	}
-	ctx, stop := withTimeout(c.ctx, surveyWithin)
-	defer stop()
-	type status struct {
-		from target
-		*answer
-	}
-	answers := make(chan status, len(targets))
-	for _, t := range targets {
-		go func(t target) {
-			got, _ := c.pool.try(ctx, t, statusRequest)
-			answers <- status{t, got}
-		}(t)
-	}
-	for range targets {
-		got := <-answers
-		if got.answer == nil || got.Cell == "" || c.checkFamily(got.Cell) != nil {
-			continue
-		}
-		if got.Cell != id {
-			return nil, twoCells(id, got.Cell)
-		}
-		if agreeing = append(agreeing, got.from); 2*len(agreeing) > len(targets) {
-			defer afterFunc(surveyAfterAMajority, stop).Stop()
-		} else if len(got.Nodes) >= len(targets) {
-			defer afterFunc(surveyWithMembers, stop).Stop()
-		}
-	}
-	return agreeing, nil
 }

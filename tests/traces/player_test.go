@@ -5,10 +5,9 @@ package holdfast
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -17,7 +16,6 @@ import (
 	"sort"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -25,12 +23,12 @@ import (
 const clockOrigin = time.Hour // the client takes a time of 0 to mean never
 
 type command struct {
-	Do, Name, Kind, Path, Cell, Leader, Body, Error string
-	Election                                        string
-	Endpoints, Names                                []string
-	Hosts                                           map[string][]string
-	Requests                                        []command
-	ID, Status, TTLMs, WaitMs, ToMs                 int
+	Do, Name, Kind, Path, Cell, Body, Error, Election, Message string
+
+	Endpoints, Names                             []string
+	Hosts                                        map[string][]string
+	Requests                                     []command
+	Stream, Status, TTLMs, WaitMs, ToMs, Padding int
 }
 
 // player replaces the variables of outside.go. The client's own goroutines run against it.
@@ -39,24 +37,20 @@ type player struct {
 	cancels map[string]context.CancelFunc
 	grants  sync.Map // by the name of their call
 
-	mutex   sync.Mutex
-	at      time.Duration
-	alarms  []*alarm // sorted by time
-	pending map[int]chan command
-	sent    int
-	idle    map[*http.Transport]command // the last response on each connection that should be idle
-	reports []fields
+	mutex     sync.Mutex
+	at        time.Duration
+	alarms    []*alarm   // sorted by time
+	listeners []listener // by the number of their stream
+	reports   []fields
 }
 
 func TestPlay(t *testing.T) {
 	// A goroutine that waits to start a garbage collection would look blocked to settle.
 	debug.SetGCPercent(-1)
 	runtime.GOMAXPROCS(1)
-	p := &player{pending: map[int]chan command{}, cancels: map[string]context.CancelFunc{}}
+	p := &player{cancels: map[string]context.CancelFunc{}}
 	now, newTimer, afterFunc, withTimeout = p.now, p.newTimer, p.afterFunc, p.withTimeout
-	roundTrip, random = p.roundTrip, func() uint64 { return 0 }
-	timeUntil = func(t time.Time) time.Duration { return time.Duration(t.UnixNano()) - p.now() }
-	yield = func() { <-newTimer(0).C }
+	dial, random = p.dial, func() uint64 { return 0 }
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var c command
 		if err := input.Decode(&c); err != nil {
@@ -79,29 +73,39 @@ func (p *player) obey(c command) {
 		p.connect(c.Endpoints)
 		p.resolve(c.Hosts)
 	case "confirm":
-		go p.client.cell.confirm(context.Background(), c.Cell)
+		go p.client.cell.confirm(context.Background(), c.Cell, p.client.cell.main)
 	case "start":
 		for _, r := range c.Requests {
 			go p.ask(p.newCall(r.Name), r)
-			settle() // fixes their order; no alarm rings yet, so they can still share a batch
+			settle() // fixes their order
 		}
 	case "lock":
 		for _, name := range c.Names {
 			go p.lock(p.newCall(name), name, milliseconds(c.TTLMs))
 			settle()
 		}
-	case "session":
-		go p.openSession(p.newCall(c.Name), c)
 	case "release":
 		go p.release(c.Name)
 	case "leader":
 		go p.readLeader(p.newCall(c.Name), c)
 	case "cancel":
 		p.cancels[c.Name]()
-	case "respond", "fail":
-		p.mutex.Lock()
-		defer p.mutex.Unlock()
-		p.pending[c.ID] <- c
+	case "rotate":
+		p.client.cell.credentials.config = &tls.Config{}
+		p.client.cell.reviewStreams()
+	case "resolve":
+		p.resolve(c.Hosts)
+		p.client.cell.reviewStreams()
+	case "connected":
+		p.listeners[c.Stream].onConnected()
+	case "receive":
+		p.listeners[c.Stream].onMessage([]byte(c.Message))
+	case "bytes":
+		p.listeners[c.Stream].onBytes()
+	case "refuse":
+		p.listeners[c.Stream].onClosed(newUpgradeError(c.Status, c.Cell, []byte(c.Body)))
+	case "fail":
+		p.listeners[c.Stream].onClosed(networkErrors[c.Error])
 	case "close":
 		go p.client.Close()
 	case "advance":
@@ -119,7 +123,7 @@ func (p *player) connect(endpoints []string) {
 		p.client.cell.close()
 		settle()
 	}
-	p.at, p.alarms, p.idle, p.reports = 0, nil, map[*http.Transport]command{}, []fields{}
+	p.at, p.alarms, p.listeners, p.reports = 0, nil, nil, []fields{}
 	var err error
 	p.client, err = Connect(Config{Endpoints: endpoints, Logf: func(string, ...any) {}})
 	if err != nil {
@@ -131,8 +135,7 @@ func (p *player) connect(endpoints []string) {
 func (p *player) resolve(hosts map[string][]string) {
 	for _, e := range p.client.cell.endpoints {
 		if addresses, isName := hosts[e.url.Hostname()]; isName {
-			e.addresses, e.resolving = addresses, true
-			close(e.resolved)
+			e.addresses, e.isResolved, e.resolveAt = addresses, true, never
 		} else if e.socket != "" {
 			e.addresses = []string{e.socket} // replay.py tells the node by its path
 		}
@@ -146,20 +149,17 @@ func (p *player) newCall(name string) context.Context {
 }
 
 func (p *player) ask(ctx context.Context, c command) {
-	r := request{method: http.MethodPost, path: c.Path, body: &change{},
-		ttl: milliseconds(c.TTLMs), wait: milliseconds(c.WaitMs)}
+	r := request{method: http.MethodPost, path: c.Path, ttl: milliseconds(c.TTLMs),
+		body: &change{Reason: strings.Repeat("x", c.Padding)}, wait: milliseconds(c.WaitMs)}
 	send := func() (*answer, error) { return p.client.cell.ask(ctx, ctx, r) }
 	switch c.Kind {
 	case "open":
 		r.unused, r.givesUp = func(*answer) {}, true
 		send = func() (*answer, error) { return p.client.cell.askInTurn(ctx, r) }
-	case "acquire", "release":
-		r.session = strings.Split(c.Path, "/")[3]
+	case "renew":
+		r.isRenewal = true
 	case "read":
 		r.method, r.body = http.MethodGet, nil
-	}
-	if c.Kind == "release" || c.Kind == "renew" {
-		r.frees = &lease{schedule: schedule{deadline: p.now() + r.ttl}}
 	}
 	result := "ok"
 	if got, err := send(); err != nil {
@@ -180,11 +180,6 @@ func (p *player) lock(ctx context.Context, name string, ttl time.Duration) {
 	if _, isUnreleased := p.grants.Load(name); isUnreleased {
 		p.report("lose", fields{"name": name})
 	}
-}
-
-func (p *player) openSession(ctx context.Context, c command) {
-	_, err := openLease(ctx, p.client.cell, terms{ttl: milliseconds(c.TTLMs)}, nil)
-	p.finish(c.Name, err)
 }
 
 func (p *player) release(name string) {
@@ -215,61 +210,29 @@ func (p *player) report(action string, details fields) {
 // -- the network ----------------------------------------------------------------------------------
 
 var networkErrors = map[string]error{
-	"reset":       errors.New("connection reset"),
-	"refused":     &net.OpError{Op: "dial", Err: errors.New("connection refused")},
-	"tls":         errors.New("remote error: tls: bad certificate"),
-	"descriptors": syscall.EMFILE,
+	"reset": errors.New("connection reset"),
+	"tls":   errors.New("remote error: tls: bad certificate"),
 }
 
-func (p *player) roundTrip(conn *http.Transport, call *http.Request) (*http.Response, error) {
-	body, _ := io.ReadAll(call.Body) // can't fail: it is in memory
-	reply := make(chan command, 1)
+type fakeConnection struct {
+	player *player
+	stream int
+}
+
+func (p *player) dial(to target, _ *tls.Config, l listener) connection {
 	p.mutex.Lock()
-	p.sent++
-	id := p.sent
-	p.pending[id] = reply
-	delete(p.idle, conn)
+	stream := len(p.listeners)
+	p.listeners = append(p.listeners, l)
 	p.mutex.Unlock()
-	p.report("send", fields{"id": id, "host": call.URL.Hostname(), "method": call.Method,
-		"path": call.URL.Path, "body": string(body)})
-	select {
-	case <-call.Context().Done():
-		p.report("hang up", fields{"id": id})
-		return nil, call.Context().Err()
-	case c := <-reply:
-		if c.Do == "fail" {
-			return nil, networkErrors[c.Error]
-		}
-		p.mutex.Lock()
-		defer p.mutex.Unlock()
-		p.idle[conn] = c
-		return &http.Response{StatusCode: c.Status, Body: io.NopCloser(strings.NewReader(c.Body)),
-			Header: http.Header{"Holdfast-Cell": {c.Cell}, "Holdfast-Leader": {c.Leader}}}, nil
-	}
+	p.report("dial", fields{"stream": stream, "host": to.address})
+	return fakeConnection{p, stream}
 }
 
-// reportClosedConnections finds the connections that should be idle, but are in neither pool. One
-// that didn't return to its pool after a 503 was closed singly. All goroutines must be blocked.
-func (p *player) reportClosedConnections() {
-	isPooled := map[*http.Transport]bool{}
-	for _, each := range []*pool{&p.client.cell.pool, &p.client.cell.renewer.pool} {
-		for _, conn := range each.idle {
-			isPooled[conn.Transport] = true
-		}
-	}
-	for conn, last := range p.idle {
-		if isPooled[conn] {
-			p.idle[conn] = command{}
-			continue
-		}
-		delete(p.idle, conn)
-		if last.Status == http.StatusServiceUnavailable {
-			p.report("hang up", fields{"id": last.ID})
-		} else {
-			p.report("close idle", fields{})
-		}
-	}
+func (c fakeConnection) send(line, body []byte) {
+	c.player.report("send", fields{"stream": c.stream, "message": string(line) + string(body)})
 }
+
+func (c fakeConnection) close() { c.player.report("close", fields{"stream": c.stream}) }
 
 // -- the clock ------------------------------------------------------------------------------------
 
@@ -327,15 +290,7 @@ func (p *player) newTimer(d time.Duration) *time.Timer {
 // expiring is a context whose timeout passes in virtual time.
 type expiring struct {
 	context.Context
-	expired  chan struct{}
-	deadline time.Time // virtual time, as if it counted from 1970
-}
-
-func (e expiring) Deadline() (time.Time, bool) {
-	if outer, isSet := e.Context.Deadline(); isSet && outer.Before(e.deadline) {
-		return outer, true
-	}
-	return e.deadline, true
+	expired chan struct{}
 }
 
 func (e expiring) Err() error {
@@ -351,7 +306,7 @@ func (p *player) withTimeout(
 	parent context.Context, d time.Duration,
 ) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancel(parent)
-	ctx := expiring{inner, make(chan struct{}), time.Unix(0, int64(p.now()+d))}
+	ctx := expiring{inner, make(chan struct{})}
 	p.afterFunc(d, func() {
 		if inner.Err() == nil {
 			close(ctx.expired)
@@ -365,7 +320,6 @@ func (p *player) withTimeout(
 func (p *player) advance(to time.Duration) {
 	for {
 		settle()
-		p.reportClosedConnections()
 		if len(p.alarms) == 0 || p.alarms[0].at > to {
 			p.at = to
 			return
