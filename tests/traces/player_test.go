@@ -124,9 +124,12 @@ func (p *player) connect(endpoints []string) {
 		settle()
 	}
 	p.at, p.alarms, p.listeners, p.reports = 0, nil, nil, []fields{}
+	config := Config{Endpoints: endpoints, Logf: func(string, ...any) {}}
+	if strings.HasPrefix(endpoints[0], "https:") {
+		config.TLS = &tls.Config{} // stands for the first TLS files
+	}
 	var err error
-	p.client, err = Connect(Config{Endpoints: endpoints, Logf: func(string, ...any) {}})
-	if err != nil {
+	if p.client, err = Connect(config); err != nil {
 		panic(err)
 	}
 }
