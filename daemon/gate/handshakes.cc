@@ -82,6 +82,13 @@ class StepLanes {
   std::deque<std::string> turns_;                           // the hosts in round-robin order
 };
 
+// Drops the first and most expensive step if its client gives up while it waits for a thread.
+kj::Promise<void> fail_at_hang_up(rpc::BufferedStream& stream) {
+  return stream.when_input(rpc::kMaxHandshakeBytes + 1).then([]() -> kj::Promise<void> {
+    return kj::NEVER_DONE;  // the handshake itself rejects so much input
+  });
+}
+
 }  // namespace
 
 struct Handshakes::State : std::enable_shared_from_this<State> {
@@ -233,9 +240,12 @@ kj::Promise<void> Handshakes::accept(rpc::BufferedStream& stream, const rpc::Tls
   }
   const auto wait = std::make_shared<ClientWait>();
   auto place = kj::newAdaptedPromise<void, Place>(state_, lane, wait);
-  const auto run_timed = [wait, run = runner(std::move(lane))](std::function<void()> work) {
+  const auto run_timed = [&stream, wait, run = runner(std::move(lane)),
+                          has_begun = std::make_shared<bool>(false)](std::function<void()> work) {
     wait->end(rpc::boottime_now());
-    return run(std::move(work)).then([wait] { wait->begin(rpc::boottime_now()); });
+    kj::Promise<void> step = run(std::move(work));
+    if (!std::exchange(*has_begun, true)) step = step.exclusiveJoin(fail_at_hang_up(stream));
+    return step.then([wait] { wait->begin(rpc::boottime_now()); });
   };
   auto session = std::make_shared<rpc::TlsSession>(context, rpc::TlsSession::Role::kServer);
   return rpc::shake_hands(stream, std::move(session), run_timed).exclusiveJoin(kj::mv(place));

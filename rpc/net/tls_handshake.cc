@@ -1,6 +1,7 @@
 #include "rpc/net/tls_handshake.h"
 
 #include <kj/debug.h>
+#include <poll.h>
 
 #include <string_view>
 #include <utility>
@@ -48,6 +49,11 @@ kj::Promise<void> await_record(BufferedStream& stream, bool is_first) {
   });
 }
 
+bool has_hung_up(const BufferedStream& stream) {
+  pollfd socket{KJ_ASSERT_NONNULL(stream.getFd()), POLLRDHUP, 0};
+  return ::poll(&socket, 1, 0) == 1;
+}
+
 // The state that the event loop shares with the thread that runs a handshake step.
 struct Shaking {
   std::shared_ptr<TlsSession> session;
@@ -91,7 +97,9 @@ kj::Promise<Opening> await_opening(BufferedStream& stream) {
   return stream.when_input(2).then([&stream]() -> kj::Promise<Opening> {
     // No Cap'n Proto frame begins with the bytes 0x16 0x03: it would have more than 512 segments.
     if (stream.input()[0] != kHandshakeRecord || stream.input()[1] != 3) return Opening::kPlain;
-    return await_record(stream, true).then([&stream] {
+    return await_record(stream, true).then([&stream]() -> kj::Promise<Opening> {
+      // After a pause, most waiting clients have given up. Don't spend a signature on those.
+      if (has_hung_up(stream)) return KJ_EXCEPTION(DISCONNECTED, "the connection was closed");
       const auto hello = stream.input().asChars();
       const bool is_of_peer =
           std::string_view(hello.begin(), hello.size()).find(protocol_list(kPeerProtocol)) !=
