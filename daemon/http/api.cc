@@ -57,6 +57,7 @@ constexpr Route kRoutes[] = {
     {"GET", "/v1/openapi.json", get_openapi},
     {"GET", "/v1/policies", get_policies},
     {"GET", "/v1/status", get_status},
+    {"GET", "/v1/stream", get_stream},
     {"GET", "/v1/verify", get_verify},
     {"GET", "/v1/waits", get_waits},
     {"GET", "/v1/whoami", get_whoami},
@@ -132,38 +133,73 @@ Answer naming_leader(const CellView& view, Answer answer) {
 
 kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
                              const std::shared_ptr<rpc::ConnectionHandle>& connection) {
-  const auto state = std::make_shared<const ConnectionState>(
+  const auto state = std::make_shared<ConnectionState>(
       ConnectionState{service_.connect(connection->proof()),
                       std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{connection}),
                       AnswerQueue::urgent_lane(connection)});
-  const auto respond = [this, state](Request request) { return answer(state, std::move(request)); };
+  const auto opening = std::make_shared<std::optional<Request>>();  // of a stream, once accepted
+  const auto respond = [this, state, opening](Request request) {
+    if (request.websocket_key.empty()) return answer(state, std::move(request));
+    return answer(state, request).then([opening, request](Answer&& given) {
+      if (given.status == kSwitchingProtocols) *opening = request;
+      return std::move(given);
+    });
+  };
   const auto must_end = [connection] { return is_near_expiry(connection->proof()); };
   const auto cell = [this] { return service_.view().cell; };
-  return serve_connection(
+  auto served = serve_connection(
       timer_, stream,
       {.answer = respond, .refuse = refuse_bytes, .must_end = must_end, .cell = cell});
+  return served.then([this, &stream, state, opening]() -> kj::Promise<void> {
+    std::optional<Request>& accepted = *opening;
+    if (!accepted) return kj::READY_NOW;
+    return serve_stream(timer_, starts_, stream, stream_site(state, std::move(*accepted)));
+  });
 }
 
-// Runs for every request, because a ban also applies to connections that are already open.
-std::optional<Answer> Api::refuse_caller(const ConnectionState& state,
-                                         const Request& request) const {
-  const rpc::ConnectionHandle& connection = *state.lane->connection;
+StreamSite Api::stream_site(const std::shared_ptr<ConnectionState>& state, Request opening) {
+  return {.opening = std::move(opening),
+          .answer = [this, state](Request request) { return answer(state, std::move(request)); },
+          .state = [this, state] { return node_state(*state); },
+          .when_news = [this](int64_t timeout_ms) { return service_.when_news(timeout_ms); }};
+}
+
+NodeState Api::node_state(const ConnectionState& state) const {
+  const CellView view = service_.view();
+  if (refuse_entry(state)) return {.cell = view.cell, .retire = true};
+  const base::Ballot leadership = service_.leadership();
+  return {.cell = view.cell,
+          .node = view.self.value,
+          .leader = leadership.node.value,
+          .ballot = leadership.round,
+          .members = view.members.size(),
+          .retire = is_near_expiry(state.lane->connection->proof())};
+}
+
+std::optional<Answer> Api::refuse_entry(const ConnectionState& state) const {
   try {
-    service_.check_entry(connection, *state.client);
+    service_.check_entry(*state.lane->connection, *state.client);
+    return std::nullopt;
   } catch (const kj::Exception& refused) {
     Answer refusal = error_answer(
         rpc::read_refused_entry(refused).value_or(unavailable(refused.getDescription().cStr())));
     refusal.ends_connection = true;
     return refusal;
   }
+}
+
+// Runs for every request, because a ban also applies to connections that are already open.
+std::optional<Answer> Api::refuse_caller(const ConnectionState& state,
+                                         const Request& request) const {
+  if (auto refusal = refuse_entry(state)) return refusal;
+  const rpc::ConnectionHandle& connection = *state.lane->connection;
   if (connection.proof().channel == rpc::Proof::Channel::kPlain) {
     if (auto refusal = refuse_host(request, service_.view().members, hosts_)) return refusal;
   }
   return refuse_origin(request);
 }
 
-kj::Promise<Answer> Api::answer(const std::shared_ptr<const ConnectionState>& state,
-                                Request request) {
+kj::Promise<Answer> Api::answer(const std::shared_ptr<ConnectionState>& state, Request request) {
   if (auto refusal = refuse_caller(*state, request)) return std::move(*refusal);
   const Route* route = route_of(request.path);
   if (auto refusal = refuse_route(route, request)) {
@@ -174,7 +210,7 @@ kj::Promise<Answer> Api::answer(const std::shared_ptr<const ConnectionState>& st
   auto exchange = kj::heap<Exchange>(timer_, service_, upstreams_, state, std::move(request));
   if (route->handler == post_renewals) exchange->make_urgent();  // before its body is parsed
   auto outcome =
-      exchange->in_turn(bytes, [route, &called = *exchange] { return run_route(*route, called); });
+      exchange->run(bytes, [route, &called = *exchange] { return run_route(*route, called); });
   return outcome
       .then(
           [this](Outcome&& done) {

@@ -19,6 +19,7 @@ constexpr auto kLookAtQueueEvery = 20 * kj::MILLISECONDS;
 
 std::string_view reason_phrase(unsigned status) {
   switch (status) {
+    case 101: return "Switching Protocols";
     case 200: return "OK";
     case 201: return "Created";
     case 204: return "No Content";
@@ -51,7 +52,7 @@ std::string head_of(const Answer& answer, uint64_t cell) {
   head.reserve(256);
   head.append("HTTP/1.1 ").append(std::to_string(answer.status)) += ' ';
   head.append(reason_phrase(answer.status)).append("\r\nDate: ").append(date.second) += " GMT\r\n";
-  if (answer.status != 204) {
+  if (answer.status != 204 && answer.status != kSwitchingProtocols) {
     head.append("Content-Type: ").append(answer.type).append("\r\nContent-Length: ");
     head.append(std::to_string(answer.body.size())) += "\r\n";
   }
@@ -126,6 +127,7 @@ class Connection final : private rpc::BufferedStream::Sink {
     watch_for_hang_up();
     return site_.answer(std::move(request)).then([this, keeps_alive, wants_body](Answer&& answer) {
       awaits_hang_up_ = false;
+      if (answer.status == kSwitchingProtocols) return hand_over(answer);
       answer.ends_connection |= !keeps_alive || site_.must_end();
       return send(answer, wants_body);
     });
@@ -133,6 +135,11 @@ class Connection final : private rpc::BufferedStream::Sink {
 
   void watch_for_hang_up() {
     if (stream_.input_ended() && std::exchange(awaits_hang_up_, false)) end_after(kHalfClosedMs);
+  }
+
+  kj::Promise<void> hand_over(const Answer& answer) {
+    queue(head_of(answer, site_.cell()));
+    return kj::READY_NOW;
   }
 
   kj::Promise<void> send(const Answer& answer, bool with_body) {

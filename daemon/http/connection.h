@@ -27,7 +27,8 @@ struct Site {
   std::function<uint64_t()> cell = [] { return uint64_t{0}; };
 };
 
-// Resolves when the stream may be closed. The stream must outlive the promise.
+// Resolves when the stream may be closed, or once a response has switched it to another protocol.
+// The stream must outlive the promise.
 kj::Promise<void> serve_connection(kj::Timer& timer, rpc::BufferedStream& stream, Site site);
 
 }  // namespace holdfast::daemon::http

@@ -27,6 +27,7 @@ kj::Promise<Outcome> Exchange::ask(Whom whom, int64_t wait_ms,
 
 kj::Promise<Outcome> Exchange::retry(Whom whom, int64_t wait_ms, MemberAttempt attempt) {
   attempt_ = std::move(attempt);
+  failing_since_.reset();
   auto too_late = timer_.afterDelay(wait_ms * kj::MILLISECONDS + kRetryFor);
   return repeat(whom, kFirstPause).exclusiveJoin(too_late.then([this] {
     return Outcome(give_up());
@@ -58,18 +59,38 @@ base::Error Exchange::give_up() const {
                      "; the outcome is unknown: send the same request again, to any node");
 }
 
-kj::Promise<Outcome> Exchange::in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work) {
-  if (bytes <= kFewBytes) return work();
+kj::Promise<Outcome> Exchange::run(size_t bytes,
+                                   const std::function<kj::Promise<Outcome>()>& handler) {
+  auto handled = bytes <= kFewBytes ? handler() : in_turn(0, kj::cp(handler));
+  return handled.then([this, bytes, handler](Outcome&& outcome) -> kj::Promise<Outcome> {
+    if (dropped_bytes_ == 0) return kj::mv(outcome);
+    // The result may have grown by then.
+    auto reserved = result_share_.wait_for(2 * std::exchange(dropped_bytes_, 0));
+    return reserved.then([this, bytes, handler] { return run(bytes, handler); });
+  });
+}
+
+kj::Promise<Outcome> Exchange::write_result(size_t bytes, Work write) {
+  if (bytes <= kFewBytes) {
+    if (lane()->connection->queued_bytes() <= rpc::kWriteWatermarkBytes) return write();
+  } else if (!result_share_.try_grow_to(bytes)) {
+    dropped_bytes_ = bytes;
+    return Outcome(Answer{});  // run() discards this
+  }
+  return in_turn(bytes, kj::mv(write));
+}
+
+kj::Promise<Outcome> Exchange::in_turn(size_t response_bytes, Work work) {
   struct Turn {
-    kj::Function<kj::Promise<Outcome>()> work;
+    Work work;
     kj::PromiseFulfillerPair<kj::Promise<Outcome>> done;
     AnswerQueue::Ticket ticket;
   };
   auto turn =
       kj::heap<Turn>(Turn{kj::mv(work), kj::newPromiseAndFulfiller<kj::Promise<Outcome>>()});
-  turn->ticket = service_.answers().add(lane(), [&turn = *turn] {
+  turn->ticket = service_.answers().add(lane(), [&turn = *turn, response_bytes] {
     turn.done.fulfiller->fulfill(kj::evalNow([&turn] { return turn.work(); }));
-    return size_t{0};  // no size accounting: a connection has only one response at a time
+    return response_bytes;
   });
   auto done = kj::mv(turn->done.promise);
   return done.attach(kj::mv(turn));

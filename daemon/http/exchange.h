@@ -11,6 +11,7 @@
 #include <string>
 
 #include "daemon/http/outcome.h"
+#include "daemon/http/result_space.h"
 #include "daemon/http/upstream_connections.h"
 #include "daemon/services/client_service.h"
 
@@ -27,6 +28,7 @@ bool needs_retry(const base::Error& error);
 struct ConnectionState {
   std::shared_ptr<ClientConnection> client;
   std::shared_ptr<AnswerQueue::Lane> lane, urgent_lane;
+  ResultSpace results = {};
 };
 
 // An Exchange must outlive the promise that its handler returns.
@@ -34,9 +36,10 @@ class Exchange {
  public:
   enum class Whom : uint8_t { kLeader, kThisNode };
   using MemberAttempt = std::function<kj::Promise<Outcome>(base::NodeId member)>;
+  using Work = kj::Function<kj::Promise<Outcome>()>;
 
   Exchange(kj::Timer& timer, ClientService& service, UpstreamConnections& upstreams,
-           std::shared_ptr<const ConnectionState> connection, Request request)
+           std::shared_ptr<ConnectionState> connection, Request request)
       : timer_(timer),
         service_(service),
         upstreams_(upstreams),
@@ -50,8 +53,11 @@ class Exchange {
   ClientConnection& client() { return *connection_->client; }
   kj::Timer& timer() { return timer_; }
 
+  // Runs `handler`, which parses `bytes` bytes, and again if write_result() has dropped its result.
+  kj::Promise<Outcome> run(size_t bytes, const std::function<kj::Promise<Outcome>()>& handler);
+
   // Runs `attempt`, which must be idempotent, until its outcome needs no retry. `wait_ms` extends
-  // the timeout for an attempt that blocks on purpose. Call this or ask() once per exchange.
+  // the timeout for an attempt that blocks on purpose. A handler calls this or ask() once.
   kj::Promise<Outcome> retry(Whom whom, int64_t wait_ms, MemberAttempt attempt);
   // Like retry(), for an attempt that makes RPC calls.
   kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, UpstreamConnections::Attempt attempt);
@@ -66,8 +72,9 @@ class Exchange {
   // Declares that an attempt may have `count` additional calls pending at once.
   void expect_calls(size_t count) { further_calls_ = count; }
 
-  // Runs `work`, which processes `bytes` bytes: at once if that is small, or else via AnswerQueue.
-  kj::Promise<Outcome> in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work);
+  // Runs `write`, which turns a result of `bytes` bytes into a response, once the connection can
+  // take it. A large result may be dropped instead, so its request must be idempotent.
+  kj::Promise<Outcome> write_result(size_t bytes, Work write);
   // Gives later work in lane() priority over ordinary reads, such as other callers' lists.
   void make_urgent() { is_urgent_ = true; }
   const std::shared_ptr<AnswerQueue::Lane>& lane() const {
@@ -77,12 +84,15 @@ class Exchange {
  private:
   kj::Promise<Outcome> repeat(Whom whom, kj::Duration pause);
   base::Error give_up() const;
+  kj::Promise<Outcome> in_turn(size_t response_bytes, Work work);
 
   kj::Timer& timer_;
   ClientService& service_;
   UpstreamConnections& upstreams_;
-  const std::shared_ptr<const ConnectionState> connection_;
+  const std::shared_ptr<ConnectionState> connection_;
   const Request request_;
+  ResultSpace::Share result_share_{connection_->results};
+  size_t dropped_bytes_ = 0;  // of a result that has found no space
   bool is_urgent_ = false;
   MemberAttempt attempt_;
   size_t further_calls_ = 0;

@@ -27,6 +27,7 @@ struct Request {
   bool keeps_alive = false;
   std::string body;
   std::optional<std::string> timeout_ms;  // the header Holdfast-Timeout-Ms
+  std::string websocket_key;              // empty unless the request validly asks for a WebSocket
 
   bool operator==(const Request&) const = default;
 };
@@ -45,11 +46,14 @@ struct Fault {
   std::string why;
 };
 
+// After this response, the connection no longer speaks HTTP.
+constexpr unsigned kSwitchingProtocols = 101;
+
 struct Answer {
   unsigned status = 200;  // 0: close the connection without responding
   std::string body = {};
   std::string_view type = "text/plain; charset=utf-8";
-  std::string header = {};  // one additional header, such as "Allow: GET"
+  std::string header = {};  // additional header lines, such as "Allow: GET"
   bool ends_connection = false;
   std::string leader = {};  // for the header Holdfast-Leader
 };

@@ -70,6 +70,8 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
 
   void check_head() {
     request.keeps_alive = keep_alive() && is_http11_;
+    const bool is_websocket = upgrade() && names_websocket_ && has_websocket_version_;
+    if (!is_websocket || request.method != "GET") request.websocket_key.clear();
     if (is_http11_ && !request.host) fail(Kind::kMalformed, "the header Host is missing");
     if (content_length().value_or(0) > max_body_bytes_) fail_body_size();
   }
@@ -133,6 +135,9 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
       case Field::content_type: request.content_type = std::string(value); break;
       case Field::user_agent: request.user_agent = std::string(value); break;
       case Field::origin: request.has_origin = true; break;
+      case Field::upgrade: names_websocket_ = beast::iequals(value, "websocket"); break;
+      case Field::sec_websocket_version: has_websocket_version_ = value == "13"; break;
+      case Field::sec_websocket_key: request.websocket_key = std::string(value); break;
       case Field::expect:
         request.expects_continue = is_http11_ && beast::iequals(value, "100-continue");
         break;
@@ -169,6 +174,8 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
   size_t searched_ = 0;  // input already searched for the end of the head
   bool is_http11_ = false;
   bool has_host_field_ = false;
+  bool names_websocket_ = false;
+  bool has_websocket_version_ = false;
 };
 
 Parser::Parser(size_t max_body_bytes)

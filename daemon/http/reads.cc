@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "daemon/http/query.h"
@@ -32,28 +33,38 @@ struct ReadPlan {
 template <class Prepare, class Write>
 kj::Promise<Outcome> read_from_cell(Exchange& exchange, ReadPlan plan, Prepare prepare,
                                     Write write) {
-  const auto attempt = [&exchange, plan, prepare, write](wire::Cell::Client& cell) {
-    return prepare(cell).send().then(
-        [&exchange, plan, write](auto&& results) -> kj::Promise<Outcome> {
-          if constexpr (requires { results.hasError(); }) {
-            if (results.hasError()) return Outcome(rpc::read_error(results.getError()));
-          }
-          const size_t bytes = results.totalSize().wordCount * sizeof(capnp::word);
-          const uint64_t age_ms = exchange.service().state_age_ms();
-          return exchange.in_turn(
-              bytes, [plan, write, age_ms, results = kj::mv(results)]() -> kj::Promise<Outcome> {
-                JsonWriter out;
-                if (Instead other = write(out.begin_object(), results)) return Outcome(*other);
-                if (plan.stale) out.count("ageMs", age_ms);
-                return Outcome(json_answer(out));
-              });
-        });
+  struct Result {
+    size_t bytes = 0;
+    Exchange::Work write;
   };
-  if (plan.stale || plan.whom == Whom::kThisNode) {
-    return exchange.ask(Whom::kThisNode, plan.wait_ms, attempt);
-  }
-  const int64_t connect_ms = exchange.service().connect_ms(exchange.service().view().leader);
-  return exchange.ask(Whom::kLeader, plan.wait_ms + connect_ms, attempt);
+  const auto result = std::make_shared<Result>();
+  const auto attempt = [&exchange, plan, prepare, write, result](wire::Cell::Client& cell) {
+    return prepare(cell).send().then([&exchange, plan, write, result](auto&& results) {
+      if constexpr (requires { results.hasError(); }) {
+        if (results.hasError()) return Outcome(rpc::read_error(results.getError()));
+      }
+      const uint64_t age_ms = exchange.service().state_age_ms();
+      result->bytes = results.totalSize().wordCount * sizeof(capnp::word);
+      result->write = [plan, write, age_ms, results = kj::mv(results)]() -> kj::Promise<Outcome> {
+        JsonWriter out;
+        if (Instead other = write(out.begin_object(), results)) return Outcome(*other);
+        if (plan.stale) out.count("ageMs", age_ms);
+        return Outcome(json_answer(out));
+      };
+      return Outcome(Answer{});
+    });
+  };
+  const bool is_local = plan.stale || plan.whom == Whom::kThisNode;
+  const ClientService& service = exchange.service();
+  auto asked =
+      is_local ? exchange.ask(Whom::kThisNode, plan.wait_ms, attempt)
+               : exchange.ask(Whom::kLeader,
+                              plan.wait_ms + service.connect_ms(service.view().leader), attempt);
+  // Waiting for a slow client doesn't count toward the cell's timeout.
+  return asked.then([&exchange, result](Outcome&& outcome) -> kj::Promise<Outcome> {
+    if (std::holds_alternative<base::Error>(outcome)) return kj::mv(outcome);
+    return exchange.write_result(result->bytes, kj::mv(result->write));
+  });
 }
 
 template <class List, class Convert>

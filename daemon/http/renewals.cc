@@ -139,10 +139,10 @@ class Renewals {
     if (group.empty()) return Outcome(written());
     return kj::joinPromises(reads.releaseAsArray())
         .then([this, group, next](kj::Array<LeaseResponse>&& leases) {
-          size_t bytes = 0;
+          size_t bytes = result_bytes_;
           for (const auto& lease : leases)
             bytes += lease.totalSize().wordCount * sizeof(capnp::word);
-          return exchange_.in_turn(bytes, [this, group, next, leases = kj::mv(leases)] {
+          return exchange_.write_result(bytes, [this, group, next, leases = kj::mv(leases)] {
             for (size_t i = 0; i < group.size() && !is_full(); ++i) conclude(*group[i], leases[i]);
             return read_holds(next);
           });

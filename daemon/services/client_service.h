@@ -50,6 +50,10 @@ class ClientService {
   // Throws as Holdfast.enter does.
   void check_entry(const rpc::ConnectionHandle& connection, const ClientConnection& client) const;
   CellView view() const;
+  // The leader's ballot. It is zero if this node knows no leader, or leads but isn't active yet.
+  base::Ballot leadership() const;
+  // Resolves in its turn (status_queue.h), once leadership() has changed or the time has passed.
+  kj::Promise<void> when_news(int64_t timeout_ms);
   // By so much this node's state may lag behind the cell's.
   uint64_t state_age_ms() const;
   // How long a first call to this member may take for TCP, TLS and the relay to connect.

@@ -23,7 +23,10 @@ class StatusQueue::Place {
   ~Place() { leave(); }
   KJ_DISALLOW_COPY(Place);
 
-  bool has_news() const { return node::is_news(queue_.news_, question_.seen_news); }
+  bool has_news() const {
+    if (question_.is_loss_news) return queue_.news_ != question_.seen_news;
+    return node::is_news(queue_.news_, question_.seen_news);
+  }
   void fall_due(base::Instant now) {
     enter(queue_.due_, question_.is_urgent ? now - kHeadStart : now);
   }

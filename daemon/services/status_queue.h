@@ -20,7 +20,8 @@ class StatusQueue {
     base::Instant now;
     base::Duration wait;  // the longest time to wait for news
     uint64_t seen_news = 0;
-    bool is_urgent = false;  // goes ahead of other calls that are ready
+    bool is_urgent = false;     // goes ahead of other calls that are ready
+    bool is_loss_news = false;  // the wait also ends if the node no longer knows a leader
   };
 
   StatusQueue() = default;

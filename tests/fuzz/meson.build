@@ -5,6 +5,7 @@ fuzz_targets = {
   'config.cc': daemon_dep,
   'data_dir.cc': scripted_disk,
   'http_request.cc': daemon_dep,
+  'http_stream.cc': daemon_dep,
   'lock_table.cc': locks_dep,
   'names.cc': locks_dep,
   'peer_messages.cc': node_dep,

@@ -7,6 +7,7 @@ import pytest
 
 from cell import wait_for
 from http_api import ROUTES, Api, acquiring
+from http_stream import Stream
 from secured import Ca, SecuredCell, holdfast
 
 CALLERS = ("nobody", "reader", "user", "other")
@@ -71,11 +72,17 @@ def fixture_office(tmp_path_factory):
 
 
 def test_the_table_has_every_route():
-    assert TABLE.keys() == ROUTES
+    assert TABLE.keys() == ROUTES - {("GET", "/v1/stream")}  # which carries the others
 
 
+def on_stream(api, *request):
+    with Stream(api) as stream:
+        return stream.call(*request)
+
+
+@pytest.mark.parametrize("send", [Api.send, on_stream])
 @pytest.mark.parametrize("method, path", TABLE)
-def test_each_route_does_for_each_caller_what_the_table_says(office, method, path):
+def test_each_route_does_for_each_caller_what_the_table_says(office, method, path, send):
     expected, given, shows = TABLE[method, path]
     session = office.by["user"].open()
     token = session.hold("a/x")
@@ -88,7 +95,7 @@ def test_each_route_does_for_each_caller_what_the_table_says(office, method, pat
         outcomes = {}
         for name in sorted(CALLERS, key="user".__eq__):
             assert name != "user" or session.holds() == {"a/x": token}, "a stranger had an effect"
-            answer = office.by[name].send(*request)
+            answer = send(office.by[name], *request)
             assert answer.status in (200, 201, 204, 403), answer
             outcomes[name] = "n" if answer.status == 403 else "hy"[shows in str(answer.body)]
         assert "".join(outcomes[name] for name in CALLERS) == expected, request

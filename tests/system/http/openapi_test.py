@@ -49,7 +49,7 @@ def test_each_field_has_a_meaning_and_each_measure_a_unit():
                     if re.search(f"({ending})$", name) and not re.search(unit, meaning)]
 
 
-@pytest.mark.parametrize("method, path", sorted(ROUTES))
+@pytest.mark.parametrize("method, path", sorted(ROUTES - {("GET", "/v1/stream")}))
 def test_the_example_of_a_route_fits_its_schema_and_a_node_answers_like_it(cell, method, path):
     operation = OPENAPI["paths"][path][method.lower()]
     answers = {status: resolved(each) for status, each in operation["responses"].items()}

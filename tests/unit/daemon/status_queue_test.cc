@@ -48,6 +48,15 @@ TEST_CASE_FIXTURE(WaitingStatuses, "statuses: a crowd hears of a new leader in t
   CHECK(answered.at(rpc::kStatusesPerTurn) == calls.size() - 1);
 }
 
+TEST_CASE_FIXTURE(WaitingStatuses, "statuses: only a call that asks hears of a leader's loss") {
+  ask(1000);
+  auto told = queue.add({now, base::Duration::from_ms(1000), kOld, false, /*is_loss_news=*/true});
+  CHECK(run(kOld) == 0);
+  CHECK(!told.poll(loop.wait_scope()));
+  CHECK(run(node::kNoLeaderNews) == 0);
+  CHECK(told.poll(loop.wait_scope()));
+}
+
 TEST_CASE_FIXTURE(WaitingStatuses, "statuses: a wait has a limit") {
   ask(10 * rpc::kMaxStatusWaitMs);
   now = now + base::Duration::from_ms(rpc::kMaxStatusWaitMs);
