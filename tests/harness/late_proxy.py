@@ -33,6 +33,10 @@ class LateProxy:
         self._thread.join()
         self._loop.close()
 
+    @property
+    def open(self) -> int:
+        return sum(not task.done() for task in list(self._connections))
+
     def spare_connections(self) -> None:
         """Later faults leave the connections so far alone, such as those between the nodes."""
         self._spared = self.accepted

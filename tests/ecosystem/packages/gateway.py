@@ -74,12 +74,15 @@ class Request:
 class SlowLink:
     """All streams of a gateway share its bandwidth, in each direction."""
 
+    CATCH_UP_S = 0.1  # or late wakeups on a busy machine would lower the bandwidth
+
     def __init__(self, bytes_per_s):
         self._bytes_per_s, self._free_at = bytes_per_s, collections.defaultdict(float)
 
     async def carry(self, byte_count, direction):
         now = time.monotonic()
-        free_at = max(self._free_at[direction], now) + byte_count / self._bytes_per_s
+        free_at = max(self._free_at[direction], now - self.CATCH_UP_S)
+        free_at += byte_count / self._bytes_per_s
         self._free_at[direction] = free_at
         await asyncio.sleep(free_at - now)
 

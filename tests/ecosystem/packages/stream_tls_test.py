@@ -28,7 +28,7 @@ def fixture_ca(tmp_path_factory):
 def fixture_cell(ca):
     with SecuredCell(ca, nodes=1) as cell:
         cell.change("acl", "set", "admin", "", "admin")
-        cell.change("acl", "set", "*", "", "use")
+        cell.change("acl", "set", "@tls:any", "", "use")
         wait_for(lambda: cell.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
         yield cell
 
@@ -56,13 +56,12 @@ def expect_rejection(clients, code):
     assert time.monotonic() - began < AT_ONCE_S / 2
 
 
-def test_a_caller_without_a_certificate_fails_at_once(connect_all, cell, ca):
-    expect_rejection(connect_all(cell.endpoints, {"HOLDFAST_CACERT": ca.file}), "unauthenticated")
-
-
-def test_a_caller_without_tls_fails_at_once(connect_all, cell):
-    code = Api(cell.endpoints, is_checked=False).once("GET", "/v1/locks").code[1]
-    expect_rejection(connect_all(cell.endpoints), code)
+def test_a_caller_without_a_certificate_or_without_tls_fails_at_once(connect_all, ca, stack):
+    """This cell has no access rules, which could admit such a caller."""
+    address = stack.enter_context(SecuredCell(ca, nodes=1)).endpoints
+    expect_rejection(connect_all(address, {"HOLDFAST_CACERT": ca.file}), "unauthenticated")
+    _, code = Api(address, is_checked=False).once("GET", "/v1/locks").code
+    expect_rejection(connect_all(address), code)
 
 
 @pytest.mark.needs("mounts")
