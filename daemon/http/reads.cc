@@ -54,12 +54,12 @@ kj::Promise<Outcome> read_from_cell(Exchange& exchange, ReadPlan plan, Prepare p
       return Outcome(Answer{});
     });
   };
-  const bool is_local = plan.stale || plan.whom == Whom::kThisNode;
+  // A distant follower needs extra round trips: to connect to the leader, or, if it serves the read
+  // itself, to ask again after it has lost contact with the leader for a moment.
   const ClientService& service = exchange.service();
-  auto asked =
-      is_local ? exchange.ask(Whom::kThisNode, plan.wait_ms, attempt)
-               : exchange.ask(Whom::kLeader,
-                              plan.wait_ms + service.connect_ms(service.view().leader), attempt);
+  const int64_t distance_ms = plan.stale ? 0 : service.connect_ms(service.view().leader);
+  const Whom whom = plan.stale ? Whom::kThisNode : plan.whom;
+  auto asked = exchange.ask(whom, plan.wait_ms + distance_ms, attempt);
   // Waiting for a slow client doesn't count toward the cell's timeout.
   return asked.then([&exchange, result](Outcome&& outcome) -> kj::Promise<Outcome> {
     if (std::holds_alternative<base::Error>(outcome)) return kj::mv(outcome);
