@@ -69,10 +69,7 @@ def java_sources():
 def build_java(directory):
     subprocess.run(["javac", *(f"-J{option}" for option in SHORT_JVM), "-d", directory,
                     *java_sources()], check=True)
-    hosts = directory / "hosts"
-    hosts.write_text("".join(f"{address} {name}\n" for name in HOSTS for address in HOSTS[name]))
-    return ["java", *SHORT_JVM, f"-Djdk.net.hosts.file={hosts}", "-cp", directory,
-            "holdfast.Player"]
+    return ["java", *SHORT_JVM, "-cp", directory, "holdfast.Player"]
 
 
 # Each builds in an empty directory, and returns the player's command line.

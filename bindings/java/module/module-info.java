@@ -3,7 +3,6 @@
 
 /** Distributed locks with fencing tokens. The module is open, so that tests can mock its types. */
 open module holdfast {
-  requires java.net.http;
   // Before Java 22, TLS with elliptic curves needs this provider, which jlink would otherwise omit.
   requires jdk.crypto.ec;
 

@@ -1,15 +1,15 @@
-"""What the Java package must work around in the JDK's HTTP client and futures."""
+"""The Java client's own sockets, TLS checks and threads."""
 
-import itertools
 import os
+import pathlib
 import socket
 import ssl
-import threading
 
 import pytest
 
 from cell import own_address, wait_for
-from gateway import UNAVAILABLE, Change, Gateway
+from gateway import Gateway
+from installed import DRIVERS, beside, run
 from locks_test import holders
 from secured import Ca
 
@@ -20,7 +20,9 @@ def fixture_language():
 
 
 def descriptors_of(client):
-    return len(os.listdir(f"/proc/{client.process.pid}/fd"))
+    """Like anon_inode:[eventpoll] or socket:[12345]."""
+    paths = pathlib.Path(f"/proc/{client.process.pid}/fd").iterdir()
+    return [os.path.basename(os.path.realpath(path)) for path in paths]
 
 
 def test_no_call_and_no_loss_waits_for_the_common_pool(start, cell, api, name):
@@ -45,42 +47,33 @@ def test_callbacks_may_wait_for_the_client(start, cell, api, name):
     assert not holders(api, name + "0")
 
 
-def test_dialling_anew_leaves_no_descriptors_to_the_collector(start, api, name, stack):
-    gateway = stack.enter_context(Gateway(api.address))
-    client = start(gateway.address, {"JAVA_TOOL_OPTIONS": "-Xmn500m"})
-    before = descriptors_of(client)
-
-    def ask(calls, is_enough):
-        """No attempt gets a response until is_enough() is true for one of them."""
-        has_arrived = threading.Event()
-
-        def rule(_, forward):
-            if is_enough():
-                has_arrived.set()
-            return has_arrived.wait(60) and forward()
-        gateway.rule = rule
-        for call in [client.call("describe", name=name) for _ in range(calls)]:
-            call.ok()
-    arrivals = itertools.count(1)
-    ask(12, lambda: next(arrivals) == 12)
-    pooled = set(gateway.connections)
-    ask(1, lambda: gateway.serving.connection not in pooled)
-    wait_for(lambda: descriptors_of(client) < before + 8,
-             "an overdue try closes the idle connections", 20)
+def test_a_closed_client_leaves_no_descriptors(start, cell, name):
+    client = start(cell.endpoints)
+    client.call("describe", name=name).ok()
+    client.hold(name)
+    assert "anon_inode:[eventpoll]" in descriptors_of(client)
+    sockets = sum(each.startswith("socket:") for each in descriptors_of(client))
+    client.call("close").ok()
+    wait_for(lambda: "anon_inode:[eventpoll]" not in descriptors_of(client), "the selector closes")
+    assert sum(each.startswith("socket:") for each in descriptors_of(client)) <= sockets - 2
 
 
-def test_a_handshake_that_is_given_up_leaves_no_connection(start, name, stack):
-    silent = stack.enter_context(socket.create_server((own_address(), 0), backlog=256))
+def test_a_close_cancels_a_pending_handshake(start, name, stack):
+    silent = stack.enter_context(socket.create_server((own_address(), 0)))
     silent.settimeout(60)
     client = start("https://{}:{}".format(*silent.getsockname()))
-    calls = [client.call("describe", name=name) for _ in range(30)]
-    accepted = [stack.enter_context(silent.accept()[0]) for _ in calls]
-    for call in calls:
-        call.cancel()
-    for connection in accepted:
-        connection.settimeout(20)
-        while connection.recv(4096):
-            pass
+    client.call("describe", name=name)
+    connection = stack.enter_context(silent.accept()[0])
+    connection.settimeout(20)  # a dial times out after 30 s
+    assert connection.recv(4096)
+    client.call("close").ok()
+    while connection.recv(4096):
+        pass
+
+
+def test_a_slow_handshake_delays_no_other_connection(commands, api, name, tmp_path):
+    program = beside(commands("java")[0], DRIVERS / "SlowHandshake.java")
+    run(*program, api.address, name, cwd=tmp_path)
 
 
 def test_a_client_that_is_named_like_the_host_does_not_pass_for_a_node(
@@ -89,13 +82,7 @@ def test_a_client_that_is_named_like_the_host_does_not_pass_for_a_node(
     files = ca.signed_by_openssl("/CN=locks", "basicConstraints=CA:false")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(files.cert, files.key)
-    gateway = stack.enter_context(Gateway(api.address))
-    accept = gateway.get_request
-
-    def accept_tls():
-        connection, peer = accept()
-        return context.wrap_socket(connection, server_side=True), peer
-    gateway.get_request = accept_tls
+    gateway = stack.enter_context(Gateway(api.address, tls=(context, None)))
     host, port = gateway.address.split(":")
     (tmp_path / "hosts").write_text(f"{host} locks\n")
     client = start(f"locks:{port}", {
@@ -114,34 +101,3 @@ def test_a_holder_outlasts_the_name_in_its_url(start, api, name, tmp_path):
     hosts.write_text("")
     with pytest.raises(TimeoutError):
         grant.lost.result(6)
-
-
-def test_waiters_poll_rarely_while_an_opening_lacks_a_descriptor(start, api, name, stack):
-    """An opening fails after 30 s, whereas a waiter keeps its place in the queue without a poll."""
-    gateway = stack.enter_context(Gateway(api.address))
-    client = start(gateway.address, under=["prlimit", "--nofile=48"])
-    holder = client.hold(name, ttl=600_000)
-    calls = [client.lock(name, ttl=600_000, shared=1) for _ in range(12)]
-    wait_for(lambda: client.call("describe", name=name).ok().startswith("12 "), "all are queued")
-    wait_for(lambda: len({each.session for each in gateway.changes if each.wait_ms > 100}) == 12,
-             "all have started a long poll")
-    since, is_short = len(gateway.changes), threading.Event()
-
-    def short_polls() -> list[Change]:
-        return [each for each in gateway.changes[since:] if each.wait_ms <= 100]
-
-    def pauses() -> list[float]:
-        polls = sorted((each.session, each.arrived) for each in short_polls())
-        return [later - earlier for (one, earlier), (other, later) in itertools.pairwise(polls)
-                if one == other]
-
-    # The openings take all descriptors. Then they fail quickly, so the starved ones never finish.
-    gateway.rule = lambda step, forward: (
-        is_short.wait(60) and UNAVAILABLE if step == "open" else forward())
-    calls += [client.lock(name, ttl=600_000, shared=1) for _ in range(40)]
-    wait_for(short_polls, "descriptors are short")
-    is_short.set()
-    wait_for(lambda: max(pauses(), default=0) > 3, "a waiter pauses, and then polls again", 25)
-    gateway.rule = lambda step, forward: forward()
-    holder.release().ok()
-    assert all(call.token for call in calls)

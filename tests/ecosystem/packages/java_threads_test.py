@@ -27,17 +27,16 @@ def test_the_thread_limit_loses_no_lock_and_strands_none(commands, cell, api, st
     cell.wait_leader(timeout=60)
 
     def run_with(cores):
-        gateways = [stack.enter_context(Gateway(api.address)) for _ in range(2)]
-        slow_reads = itertools.count()
+        gateway = stack.enter_context(Gateway(api.address))
+        reads = itertools.count()
 
-        def hang_once(step, forward):
-            hangs = step == "lock?name=slow" and next(slow_reads) == 0
-            return gateways[0].hang() if hangs else forward()
-        for gateway in gateways:
-            gateway.rule = hang_once
+        def close_once(step, forward):
+            return None if step == "lock?name=dropped" and next(reads) == 0 else forward()
+        gateway.rule = close_once
         run(*AS_USER, *java, f"{jar}:.", "-ea", "-Xlog:disable", "-XX:-UsePerfData",
             f"-XX:ActiveProcessorCount={cores}", "ThreadLimit", f"limit/{cores}", cwd=folder,
-            HOLDFAST_ENDPOINTS=",".join(gateway.address for gateway in gateways))
+            HOLDFAST_ENDPOINTS=gateway.address)
+        assert next(reads) == 2
 
     # With two cores, CompletableFuture starts a thread for each task. With more, it uses a pool.
     with concurrent.futures.ThreadPoolExecutor() as pool:

@@ -1,10 +1,7 @@
 """The Java client keeps its locks while the program's virtual threads occupy every carrier."""
 
-import re
-
 import pytest
 
-from cell import ROOT
 from installed import DRIVERS, beside, run
 from runtimes import programs_of
 
@@ -33,10 +30,3 @@ def test_a_batch_of_virtual_threads_that_call_the_client_costs_no_lock(check_hol
 @on_new_jdks
 def test_a_long_task_on_the_only_carrier_costs_no_lock(check_holder):
     check_holder("long-task", "-XX:ActiveProcessorCount=1")
-
-
-@pytest.mark.parametrize("jdk", ["jdk26"])
-def test_the_flag_in_the_readme_protects_a_program_that_uses_http_first(check_holder):
-    readme = (ROOT / "bindings/java/README.md").read_text(encoding="utf-8")
-    (flag,) = re.findall(r"-Djdk\.internal\S+", readme)
-    check_holder("long-task", "-XX:ActiveProcessorCount=1", "-DusesHttpFirst=true", flag)

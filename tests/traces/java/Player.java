@@ -5,6 +5,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.lang.reflect.Field;
 import java.nio.charset.StandardCharsets;
+import java.security.GeneralSecurityException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -13,6 +14,8 @@ import java.util.Map;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.logging.LogManager;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLHandshakeException;
 
 /**
  * The Java client's player, which players.py describes. The other classes of this directory are
@@ -27,14 +30,14 @@ final class Player {
   private Cell cell;
 
   public static void main(String[] args)
-      throws IOException, HoldfastException, ReflectiveOperationException {
+      throws IOException, GeneralSecurityException, ReflectiveOperationException {
     LogManager.getLogManager().reset(); // discards the client's warnings
-    Pace.random = (least, bound) -> bound - 1;
+    Pace.random = () -> 0;
     var player = new Player();
     var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     for (String line = input.readLine(); line != null; line = input.readLine()) {
       REPORTS.clear();
-      player.obey(new Answer(Json.readObject(line), 0, "")); // Answer has accessors for JSON
+      player.obey(Answer.parse(line)); // Answer has accessors for JSON
       Scheduler.advance(Clock.atMs);
       System.out.println(Json.write(REPORTS));
     }
@@ -46,53 +49,82 @@ final class Player {
     REPORTS.add(report);
   }
 
-  private void obey(Answer command) throws HoldfastException, ReflectiveOperationException {
-    int id = (int) command.number("id");
+  private void obey(Answer command)
+      throws HoldfastException, GeneralSecurityException, ReflectiveOperationException {
     switch (command.text("do")) {
-      case "connect" -> connect(command.list("endpoints").stream().map(String::valueOf).toList());
-      case "confirm" -> cell.confirm(command.text("cell"), new Scope());
+      case "connect" -> {
+        connect(command.list("endpoints").stream().map(String::valueOf).toList());
+        resolve(command.object("hosts"));
+      }
+      case "confirm" -> cell.confirm(command.text("cell"), cell.main, new Scope());
       case "start" -> command.objects("requests").forEach(this::ask);
       case "lock" ->
           command.list("names").forEach(name -> lock((String) name, command.number("ttlMs")));
-      case "session" -> reportEnd(command.text("name"),
-          Lease.open(cell, new Lease.Terms(command.number("ttlMs"), 0), cell.scope, null));
       case "release" ->
           reportEnd(command.text("name"), grants.get(command.text("name")).releaseAsync());
       case "leader" -> readLeader(command.text("name"), command.text("election"));
       case "cancel" -> cancels.get(command.text("name")).run();
-      case "respond" -> Transport.respond(id, new Transport.Response((int) command.number("status"),
-          command.text("cell"), command.text("leader"), command.text("body")));
-      case "fail" -> Transport.fail(id, command.text("error"));
-      case "close" -> ((Pool) fieldOfClient("pool")).close(); // Client.close would block
+      case "close" -> ((Pool) field(client, "pool").get(client)).close(); // Client.close blocks
+      case "rotate" -> {
+        field(cell.credentials, "context").set(cell.credentials, SSLContext.getInstance("TLS"));
+        cell.reviewStreams();
+      }
+      case "resolve" -> {
+        resolve(command.object("hosts"));
+        cell.reviewStreams();
+      }
       case "advance" -> Scheduler.advance(command.number("toMs"));
+      default -> notifyListener(WebSocket.LISTENERS.get((int) command.number("stream")), command);
+    }
+  }
+
+  private static void notifyListener(WebSocket.Listener listener, Answer command) {
+    switch (command.text("do")) {
+      case "connected" -> listener.onConnected();
+      case "receive" -> listener.onInput(List.of(command.text("message")));
+      case "bytes" -> listener.onInput(List.of());
+      case "refuse" -> listener.onFailure(new Upgrade.Rejected(
+          (int) command.number("status"), command.text("cell"), command.text("body")));
+      case "fail" -> listener.onFailure(command.text("error").equals("tls")
+          ? new SSLHandshakeException("bad_certificate") : new IOException("connection reset"));
       default -> throw new IllegalArgumentException("unknown command " + command);
     }
   }
 
   private void connect(List<String> endpoints) throws ReflectiveOperationException {
     Scheduler.reset();
+    WebSocket.LISTENERS.clear();
     client = Client.connect(endpoints);
-    cell = (Cell) fieldOfClient("cell");
+    cell = (Cell) field(client, "cell").get(client);
   }
 
-  private Object fieldOfClient(String name) throws ReflectiveOperationException {
-    Field field = Client.class.getDeclaredField(name);
+  /** Gives the endpoints with host names their addresses, and prevents real lookups. */
+  private void resolve(Answer hosts) throws ReflectiveOperationException {
+    for (Endpoint endpoint : cell.endpoints) {
+      if (endpoint.isName) {
+        endpoint.targets = hosts.list(endpoint.tlsHost()).stream()
+            .map(address -> new Endpoint.Target(endpoint, (String) address)).toList();
+        endpoint.isResolved = true;
+        field(endpoint, "resolveAtMs").set(endpoint, Pace.NEVER);
+      }
+    }
+  }
+
+  private static Field field(Object owner, String name) throws ReflectiveOperationException {
+    Field field = owner.getClass().getDeclaredField(name);
     field.setAccessible(true);
-    return field.get(client);
+    return field;
   }
 
   private void ask(Answer asked) {
     String kind = asked.text("kind");
-    long waitMs = asked.number("waitMs");
-    var request = new Request(kind.equals("read") ? "GET" : "POST", asked.text("path"),
-        waitMs > 0 ? Map.of("waitMs", waitMs) : Map.of(), asked.number("ttlMs"));
-    request.beginsChange = kind.matches("acquire|release");
-    if (kind.matches("release|renew")) {
-      long deadlineMs = Clock.nowMs() + request.ttlMs;
-      request.freesUntilMs = () -> deadlineMs;
-    }
+    var body = Map.of(
+        "waitMs", asked.number("waitMs"), "reason", "x".repeat((int) asked.number("padding")));
+    var request = new Request(
+        kind.equals("read") ? "GET" : "POST", asked.text("path"), body, asked.number("ttlMs"));
+    request.isRenewal = kind.equals("renew");
     if (kind.equals("open")) {
-      request.failsOnTls = true;
+      request.givesUp = true;
       request.unused = answer -> { };
     }
     String name = asked.text("name");

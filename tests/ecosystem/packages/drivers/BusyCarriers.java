@@ -1,6 +1,5 @@
 import holdfast.Client;
 import holdfast.Grant;
-import java.net.http.HttpClient;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
@@ -34,9 +33,6 @@ final class BusyCarriers {
 
   /** Takes the workload, "batch" or "long-task", and the name of a lock. */
   public static void main(String[] args) throws Exception {
-    if (Boolean.getBoolean("usesHttpFirst")) {
-      HttpClient.newHttpClient();
-    }
     // Java 17 must be able to compile this file.
     var tasks =
         (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);

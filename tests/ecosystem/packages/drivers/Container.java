@@ -3,7 +3,6 @@ import holdfast.Grant;
 import java.lang.ref.WeakReference;
 import java.net.URL;
 import java.net.URLClassLoader;
-import java.net.http.HttpClient;
 import java.nio.file.Path;
 import java.util.concurrent.Callable;
 import java.util.concurrent.FutureTask;
@@ -21,8 +20,7 @@ public final class Container {
 
   /** Runs the scenario. */
   public static void main(String[] args) throws Exception {
-    HttpClient.newHttpClient(); // so that the JDK's own singletons belong to the container
-    Logger.getLogger("holdfast");
+    Logger.getLogger("holdfast"); // so that the JDK's own singletons belong to the container
     var grants = new Grant[1];
     WeakReference<ClassLoader> loader = deploy(Path.of(args[0]),
         () -> grants[0] = args[1].equals("busy") ? Client.connect().lock("container") : null);

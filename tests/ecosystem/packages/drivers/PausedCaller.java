@@ -76,7 +76,7 @@ final class PausedCaller {
     client.register("keys/c", "value", OPTIONS, Grant::held);
   }
 
-  /** Needs the loop, HTTP, the callbacks' threads, and the renewer's review of every lease. */
+  /** Needs the loop, I/O, the callbacks' threads, and the renewer's review of every lease. */
   private static void probe(Client client) throws Exception {
     client.lockAsync("probe", SOON_LOST).get().lost().get();
   }

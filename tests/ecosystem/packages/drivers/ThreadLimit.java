@@ -31,8 +31,8 @@ final class ThreadLimit {
   }
 
   private void callsOfAnIdleClientFailAndAcquireNothingLater() throws Exception {
-    final Client other = Client.connect();
     allowThreads(false);
+    final Client other = Client.connect();
     assert isUnavailable(client.lockAsync(name, OPTIONS));
     assert isUnavailable(client.withLockAsync(name, OPTIONS, Grant::lost));
     other.close();
@@ -63,7 +63,7 @@ final class ThreadLimit {
       get(first.releaseAsync());
       assert observer.next().isEmpty();
     }
-    client.describe("slow"); // an overdue attempt must not cost the client its HttpClient
+    client.describe("dropped"); // its stream is closed, so the client must reconnect
   }
 
   private void blockedCallbackDelaysNoLossNoLogAndNoUnlock() throws Exception {

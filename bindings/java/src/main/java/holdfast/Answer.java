@@ -3,18 +3,14 @@ package holdfast;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
-import java.util.function.Supplier;
+import javax.net.ssl.SSLContext;
 
 /**
  * A parsed response, to a request that was sent at sentMs. The origin is the ID of the responding
- * node's cell, or empty if that is unknown. A hinted response came from the leader hint instead of
- * the preferred address.
+ * node's cell, or empty if that is unknown. The TLS files are those of its stream.
  */
-record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
-  /** A node's error message for another cell's session starts with this protocol-defined text. */
-  private static final String FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
-
-  /** The cell's own rejections. The code must match too, as a proxy may send the same status. */
+record Answer(Map<?, ?> fields, long sentMs, String origin, SSLContext files) {
+  /** The cell's own rejections. With another status, a code is not final. */
   private static final Map<Integer, List<String>> FINAL_CODES = Map.ofEntries(
       Map.entry(400, List.of("invalidArgument")),
       Map.entry(403, List.of("permissionDenied", "unauthenticated")),
@@ -29,32 +25,24 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
       Map.entry(500, List.of("internal")),
       Map.entry(501, List.of("unsupported")));
 
-  static final Answer EMPTY = new Answer(Map.of(), 0, "");
+  static final Answer EMPTY = new Answer(Map.of(), 0, "", null);
 
   record Hold(String lock, String token, List<Integer> permitNumbers) {}
 
-  /** The failure of an attempt that received an HTTP response, but not a usable one. */
+  /** The failure of an attempt or a dial that received a response, but not a usable one. */
   static class Unusable extends IOException {
     private static final long serialVersionUID = 1;
 
-    /** The HTTP status, or 0 if the response shows that a node supports the request's route. */
-    final int status;
+    /** True if it is a node's own error, which shows that the node's cell exists. */
+    final boolean isFromNode;
 
-    /** True if a node has reported that its cell can't serve the request now. */
-    final boolean isOutage;
-
-    Unusable(String message) {
-      this(message, 0, false);
-    }
-
-    Unusable(String message, int status, boolean isOutage) {
+    Unusable(String message, boolean isFromNode) {
       super(message);
-      this.status = status;
-      this.isOutage = isOutage;
+      this.isFromNode = isFromNode;
     }
   }
 
-  /** The failure of an attempt that has reached a node of another cell. */
+  /** The failure of a stream that has reached a node of another cell. */
   static final class Foreign extends Unusable {
     private static final long serialVersionUID = 1;
 
@@ -64,58 +52,36 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
     /** True if the copy is known to be newer than the client's own cell. */
     final boolean isRestored;
 
-    Foreign(String message) {
-      this(message, "", false);
-    }
-
     Foreign(String message, String copy, boolean isRestored) {
-      super(message);
+      super(message, false);
       this.copy = copy;
       this.isRestored = isRestored;
     }
   }
 
-  Answer(Map<?, ?> fields, long sentMs, String origin) {
-    this(fields, sentMs, origin, false);
+  /** The result has no fields if the text is not a JSON object. */
+  static Answer parse(String text) {
+    return new Answer(Json.readObject(text), 0, "", null);
   }
 
-  Answer asHinted() {
-    return new Answer(fields, sentMs, origin, true);
-  }
-
-  /** Throws unless a response with these fields is a final result from the client's own cell. */
-  static Answer read(Request request, Transport.Response response, Map<?, ?> fields, long sentMs)
-      throws Unusable {
-    var answer = new Answer(fields, sentMs, response.cell());
-    return answer.accept(request, response.status(), response::body);
-  }
-
-  /** Reads this result of a batch as if it were the response to the single request. */
-  Answer readResult(Request request) throws Unusable {
-    Answer body = object("body");
-    return body.accept(request, (int) number("status"), () -> Json.write(body.fields));
-  }
-
-  private Answer accept(Request request, int status, Supplier<String> text) throws Unusable {
-    requireOwnCell(request, () -> summaryOf(status, text.get()));
-    HoldfastException error = error();
-    boolean counts;
-    if (error != null) {
-      counts = FINAL_CODES.getOrDefault(status, List.of()).contains(error.code);
-    } else if (request.method.equals("DELETE")) {
-      counts = status == 204;
-    } else if (request.body.get("sessions") instanceof List<?> sessions) {
-      counts = status == 200 && list("results").size() == sessions.size();
-    } else if (request.body.get("changes") instanceof List<?> changes) {
-      counts = status == 200 && list("results").size() == changes.size();
-    } else {
-      counts = status / 100 == 2 && (renews() || request.method.equals("GET"));
+  /** True if a node has either executed the request or definitely rejected it. */
+  boolean isFinal(Request request, int status) {
+    if (fields.containsKey("error")) {
+      return isFinalError(status);
     }
-    if (counts) {
-      return this;
-    }
-    boolean isOutage = HoldfastException.hasCode(error, "unavailable", "resourceExhausted");
-    throw new Unusable(summaryOf(status, text.get()), isOutage ? 0 : status, isOutage);
+    return request.method.equals("DELETE") ? status == 204
+        : status / 100 == 2 && (renews() || request.isRead() || request.isRenewal);
+  }
+
+  boolean isFinalError(int status) {
+    return FINAL_CODES.getOrDefault(status, List.of()).contains(object("error").text("code"));
+  }
+
+  /** Describes a response that isn't final, by a node's error or else the start of the body. */
+  Unusable asFailure(int status, String body) {
+    boolean isFromNode = !object("error").text("code").isEmpty();
+    String text = isFromNode ? error().getMessage() : Messages.excerpt(body);
+    return new Unusable("HTTP " + status + ": " + text, isFromNode);
   }
 
   HoldfastException error() {
@@ -132,15 +98,11 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
 
   /** True if the lease was renewed or is gone. After other rejections, a retry may succeed. */
   boolean settlesRenewal() {
-    return error() == null ? renews() : error().code.equals("leaseNotFound") && !isOfAnotherCell();
+    return error() == null ? renews() : error().code.equals("leaseNotFound");
   }
 
   long deadlineMs() {
     return sentMs + number("validForMs");
-  }
-
-  String cellId() {
-    return cellOfSession(text("session"));
   }
 
   static String cellOfSession(String session) {
@@ -184,39 +146,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   }
 
   private Answer part(Object value) {
-    return new Answer(value instanceof Map<?, ?> object ? object : Map.of(), sentMs, origin);
-  }
-
-  private void requireOwnCell(Request request, Supplier<String> summary) throws Foreign {
-    for (String shown : List.of(origin, cellId(), text("cell"))) {
-      Foreign flaw = shown.isEmpty() ? null : request.checkCell.apply(shown);
-      if (flaw != null) {
-        throw flaw;
-      }
-    }
-    List<String> owners = request.cellsOfSessions();
-    List<Answer> results = list("results").isEmpty() ? List.of(this) : objects("results");
-    if (!owners.isEmpty() && (origin.isEmpty()
-        ? results.stream().allMatch(Answer::isOfAnotherCell) : !owners.contains(origin))) {
-      if (Survey.areCopies(owners.get(0), origin)) {
-        throw Survey.notOwnCell(owners.get(0), origin);
-      }
-      HoldfastException first = results.get(0) == this ? null : results.get(0).error();
-      throw new Foreign(first == null ? summary.get() : first.getMessage());
-    }
-  }
-
-  /** Detects another cell by its error message, for responses without a Holdfast-Cell header. */
-  private boolean isOfAnotherCell() {
-    return object("error").text("message").startsWith(FOREIGN_SESSION_PREFIX);
-  }
-
-  /** Quotes a node's error, or else the start of the body. */
-  private String summaryOf(int status, String body) {
-    if (!object("error").text("code").isEmpty() && !object("error").text("message").isEmpty()) {
-      return "HTTP " + status + ": " + error().getMessage();
-    }
-    String start = body.substring(0, Math.min(body.length(), 300));
-    return "HTTP " + status + ": " + start.replaceAll("[^ -~]+", " ").trim();
+    Map<?, ?> object = value instanceof Map<?, ?> map ? map : Map.of();
+    return new Answer(object, sentMs, origin, files);
   }
 }

@@ -2,7 +2,6 @@ package holdfast;
 
 import java.util.ArrayDeque;
 import java.util.Queue;
-import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
@@ -16,11 +15,6 @@ final class AsyncSemaphore {
   }
 
   <T> CompletableFuture<T> run(Scope scope, Supplier<CompletableFuture<T>> work) {
-    return run(scope, 0, work);
-  }
-
-  /** Runs the work with a permit, which is released after longestMs at most. 0 means no limit. */
-  <T> CompletableFuture<T> run(Scope scope, long longestMs, Supplier<CompletableFuture<T>> work) {
     var turn = new CompletableFuture<Void>();
     if (free > 0) {
       free--;
@@ -35,9 +29,6 @@ final class AsyncSemaphore {
     }
     return turn.thenCompose(taken -> {
       var held = new Scope();
-      if (longestMs > 0) {
-        held.endAfter(longestMs, CancellationException::new);
-      }
       // Release in a later task: a long queue of work that fails at once would overflow the stack.
       held.onEnd(() -> Loop.MAIN.execute(this::give));
       return held.run(own -> work.get());

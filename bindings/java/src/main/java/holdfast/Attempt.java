@@ -1,61 +1,34 @@
 package holdfast;
 
-import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 
-/** One HTTP request to one address, or one change of a batch. */
+/** One copy of a request, on one stream. */
 final class Attempt {
-  /** The failure of an attempt that the client itself has cancelled. The node may be healthy. */
-  static final Throwable HUNG_UP = new Sentinel("no response");
+  /**
+   * A response that hasn't been interpreted yet, or the error that says why there is none. The
+   * origin is the cell of the node that responded.
+   */
+  record Outcome(Attempt attempt, int status, String body, String origin, Throwable error) {}
 
-  final Endpoint.Target target;
-  final Request request;
-  final long sentMs = Clock.nowMs();
+  final Stream stream;
+  final long id;
+  final long sentMs;
+  final long waitMs;
+  final long uploadMs;
+  final long expectedAtMs;
 
-  /** Completes on the loop, but never within the call that sends or cancels the attempt. */
-  final CompletableFuture<Answer> answer = new CompletableFuture<>();
+  /** Runs in the middle of the stream's work, so it must not change the set of streams. */
+  final Consumer<Outcome> finish;
 
-  /** Ends when the attempt finishes or is cancelled. */
-  final Scope scope = new Scope();
-
-  /** True once the attempt is overdue, has failed, or has outlived its request. */
-  boolean hasMissed;
-
-  /** True if the attempt goes to the leader hint instead of the preferred address. */
-  boolean isHinted;
-
-  /** When a part of a response about keys last arrived. An HTTP thread sets it. */
-  volatile long receivedAtMs = Long.MIN_VALUE;
-
-  /** The batch request that carries this attempt, or null. */
-  Attempt carrier;
-
-  Attempt(Endpoint.Target target, Request request) {
-    this.target = target;
-    this.request = request;
-  }
-
-  boolean isUnderWay() {
-    return scope.reason() == null;
-  }
-
-  void hangUp() {
-    scope.end(HUNG_UP);
-  }
-
-  void miss() {
-    hasMissed = true;
-    if (carrier != null) {
-      carrier.miss();
-    }
-  }
-
-  void succeed(Answer got) {
-    hangUp();
-    answer.complete(got);
-  }
-
-  void fail(Throwable error) {
-    hangUp();
-    answer.completeExceptionally(error);
+  /** The bodies that are pending before this one take backlogMs to upload. */
+  Attempt(Stream stream, long id, long sentMs, long backlogMs, Request.Message message,
+      Consumer<Outcome> finish) {
+    this.stream = stream;
+    this.id = id;
+    this.sentMs = sentMs;
+    this.finish = finish;
+    waitMs = message.waitMs();
+    uploadMs = Pace.uploadMs(message.bodyBytes());
+    expectedAtMs = sentMs + waitMs + backlogMs + uploadMs;
   }
 }

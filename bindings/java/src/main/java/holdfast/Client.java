@@ -353,7 +353,7 @@ public final class Client implements AutoCloseable {
           : cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS), parent);
       isOver.thenRunAsync(() -> call.end(HoldfastException.closed()), Loop.MAIN);
       if (options.isElection()) {
-        cell.router.otherCells.watch(call, true);
+        cell.otherCells.watch(call, true);
       }
       return attempt(wish, options, call);
     });

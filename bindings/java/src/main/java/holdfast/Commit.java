@@ -101,7 +101,6 @@ final class Commit {
     deletes.forEach(key -> operations.add(List.of("delete", key)));
     var body = Map.of("seq", session.nextSeq(), "compare", compares, "then", operations);
     var request = new Request("POST", lease.path + "/txn", body, lease.terms.ttlMs());
-    request.isAboutKeys = true;
     request.onFailure = onFailure;
     request.check = answer -> answer.error() != null || isComplete(answer)
         ? null : "the response doesn't describe the transaction";

@@ -8,10 +8,10 @@ import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.Certificate;
 import java.security.cert.X509Certificate;
+import java.util.Arrays;
 import java.util.Date;
 import java.util.List;
 import java.util.regex.Pattern;
-import java.util.stream.Stream;
 import javax.net.ssl.KeyManager;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
@@ -45,7 +45,16 @@ final class Credentials {
     }
   }
 
-  /** Returns the TLS context, or null if none is configured. A reload creates a new object. */
+  /** For HTTPS endpoints without a configured context, uses that of the JVM. */
+  void useDefaultIfNone() {
+    try {
+      context = context == null ? SSLContext.getDefault() : context;
+    } catch (GeneralSecurityException error) {
+      throw new IllegalArgumentException("the JVM's TLS settings can't be used", error);
+    }
+  }
+
+  /** Returns the TLS context, or null for plaintext. A reload creates a new object. */
   SSLContext current() {
     try {
       if (Clock.nowMs() - readAtMs >= REREAD_EVERY_MS) {
@@ -79,7 +88,7 @@ final class Credentials {
 
   /** Ranks a chain: 0 if not yet valid, 1 if expired (it can still renew, A11), 2 if valid. */
   private static int validityRank(String pem) throws IOException, GeneralSecurityException {
-    var chain = Stream.of(Pem.certificates(pem)).map(X509Certificate.class::cast).toList();
+    var chain = Arrays.stream(Pem.certificates(pem)).map(X509Certificate.class::cast).toList();
     var now = new Date();
     return chain.stream().anyMatch(each -> now.before(each.getNotBefore())) ? 0
         : now.after(chain.get(0).getNotAfter()) ? 1 : 2;

@@ -4,54 +4,42 @@ import java.net.Inet6Address;
 import java.net.InetAddress;
 import java.net.URI;
 import java.net.UnknownHostException;
-import java.net.http.HttpRequest;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
 import java.util.concurrent.CompletableFuture;
-import java.util.stream.Stream;
 
 /** One configured endpoint, and the addresses that its host name resolves to. */
 final class Endpoint {
   private static final int DEFAULT_PORT = 7420;
   private static final long RESOLVE_EVERY_MS = 2000;
-  private static final long SLOW_LOOKUP_MS = 500;
 
   /** One address of an endpoint. The address is empty until the host name has been resolved. */
   record Target(Endpoint endpoint, String address) {
-    /** True if a member with this HOST:PORT in the cell's configuration is at this target. */
-    boolean isAt(String member) {
-      String suffix = ":" + endpoint.portOrDefault();
-      if (address.isEmpty() || !member.endsWith(suffix)) {
-        return false;
-      }
-      String host = normalized(member.substring(0, member.length() - suffix.length()));
-      return host.equals(normalized(address)) || host.equals(normalized(endpoint.uri.getHost()));
-    }
-
     @Override
     public String toString() {
-      return endpoint.origin(address.isEmpty() ? endpoint.uri.getHost() : address);
+      return endpoint.scheme + "://"
+          + (address.isEmpty() ? endpoint.authority() : endpoint.withPort(address));
     }
   }
 
-  /** The host name that a node's certificate must match. Empty for an IP, and without TLS. */
-  final String tlsName;
+  /** False if the host is an IP address. */
+  final boolean isName;
 
-  /** Completes when the latest DNS lookup has finished. */
-  CompletableFuture<Void> resolved = CompletableFuture.completedFuture(null);
+  /** The last known addresses. Nothing waits for DNS, which would delay renewals. */
+  List<Target> targets;
+
+  /** True once the first lookup has finished, or if none is needed. */
+  boolean isResolved;
 
   private final URI uri;
   private final String scheme;
   private final int port;
-  private final boolean isUrl;
-  private final boolean isName;
-  private List<Target> targets;
   private long resolveAtMs = Long.MIN_VALUE;
-  private long dnsWorksUntilMs;
 
   private Endpoint(String text, boolean hasTls) {
-    isUrl = text.contains("://");
+    boolean isUrl = text.contains("://");
     uri = URI.create((isUrl ? "" : hasTls ? "https://" : "http://") + text.replaceFirst("/$", ""));
     scheme = String.valueOf(uri.getScheme()).toLowerCase(Locale.ROOT);
     port = uri.getPort() < 0 && !isUrl ? DEFAULT_PORT : uri.getPort();
@@ -62,7 +50,7 @@ final class Endpoint {
           + " must be HOST:PORT or an HTTP URL, with no underscore in the host name");
     }
     isName = !host.matches("\\[.*|[\\d.]+");
-    tlsName = isName && usesTls() ? host.replaceFirst("\\.$", "") : "";
+    isResolved = !isName;
     targets = List.of(new Target(this, isName ? "" : host));
   }
 
@@ -120,74 +108,57 @@ final class Endpoint {
 
   /** Identifies the endpoint in messages. Unlike the URL, it never contains a password. */
   String name() {
-    return uri.getHost() + ":" + portOrDefault();
+    return uri.getHost() + ":" + port();
   }
 
-  private int portOrDefault() {
+  int port() {
     return port >= 0 ? port : usesTls() ? 443 : 80;
+  }
+
+  /** Returns the value of the Host header. */
+  String authority() {
+    return withPort(uri.getHost());
+  }
+
+  /** Returns the prefix under which a proxy serves the API, or "". */
+  String path() {
+    return uri.getRawPath();
+  }
+
+  /** Returns the name or IP address that a node's certificate must match. */
+  String tlsHost() {
+    return uri.getHost().replaceAll("[\\[\\]]|\\.$", "");
   }
 
   boolean usesTls() {
     return scheme.equals("https");
   }
 
-  /** Returns the last known addresses. It never waits for DNS, which would delay renewals. */
-  List<Target> targets() {
-    if (isName && Clock.nowMs() >= resolveAtMs) {
-      resolveAtMs = Long.MAX_VALUE;
-      dnsWorksUntilMs = Math.min(dnsWorksUntilMs, Clock.nowMs() + SLOW_LOOKUP_MS);
-      resolved = CompletableFuture.supplyAsync(this::lookUp, Loop.BLOCKING).thenAcceptAsync(all -> {
-        targets = all.isEmpty() ? targets : all;
-        dnsWorksUntilMs = all.isEmpty() ? 0 : Long.MAX_VALUE;
-        resolveAtMs = Clock.nowMs() + RESOLVE_EVERY_MS;
-      }, Loop.MAIN);
+  /** Starts a DNS lookup if one is due, and runs the action after it. */
+  void resolveIfDue(Runnable onResolved) {
+    if (!isName || Clock.nowMs() < resolveAtMs) {
+      return;
     }
-    return targets;
-  }
-
-  /** Builds the HTTP request. If the address is empty, it first waits for the DNS lookup. */
-  CompletableFuture<HttpRequest> message(String address, Request request, Scope scope) {
-    if (address.isEmpty()) {
-      return scope.bound(resolved).thenCompose(done -> targets.get(0).address().isEmpty()
-          ? CompletableFuture.failedFuture(
-              new UnknownHostException("can't resolve " + uri.getHost()))
-          : message(targets.get(0).address(), request, scope));
-    }
-    if (scope.reason() != null) {
-      return CompletableFuture.failedFuture(scope.reason());
-    }
-    // HttpClient takes the Host header from the URL, and virtual hosts need the name there. So if a
-    // URL endpoint has only one address, send to the name. While DNS is failing or slow, use the
-    // address, because the JDK would resolve the name for each request.
-    boolean keepsName = isUrl && targets.size() == 1 && Clock.nowMs() < dnsWorksUntilMs;
-    String url =
-        origin(keepsName ? uri.getHost() : address) + uri.getRawPath() + request.pathAndQuery();
-    return CompletableFuture.completedFuture(url).thenApply(text -> HttpRequest
-        .newBuilder(URI.create(text)).headers(request.headers())
-        .method(request.method, HttpRequest.BodyPublishers.ofString(request.text())).build());
-  }
-
-  private String origin(String host) {
-    return scheme + "://" + host + (port < 0 ? "" : ":" + port);
-  }
-
-  /** Canonicalizes a host. An IPv6 address in brackets is parsed without a DNS lookup. */
-  private static String normalized(String host) {
-    try {
-      return host.startsWith("[") && host.endsWith("]")
-          ? InetAddress.getByName(host).getHostAddress() : host.toLowerCase(Locale.ROOT);
-    } catch (UnknownHostException malformed) {
-      return host;
-    }
+    resolveAtMs = Long.MAX_VALUE;
+    CompletableFuture.supplyAsync(this::lookUp, Loop.BLOCKING).thenAcceptAsync(found -> {
+      targets = found.isEmpty() ? targets : found;
+      isResolved = true;
+      resolveAtMs = Clock.nowMs() + RESOLVE_EVERY_MS;
+      onResolved.run();
+    }, Loop.MAIN);
   }
 
   private List<Target> lookUp() {
     try {
-      return Stream.of(InetAddress.getAllByName(uri.getHost()))
+      return Arrays.stream(InetAddress.getAllByName(uri.getHost()))
           .map(ip -> (ip instanceof Inet6Address ? "[%s]" : "%s").formatted(ip.getHostAddress()))
           .sorted().map(address -> new Target(this, address)).toList();
     } catch (UnknownHostException unknown) {
       return List.of();
     }
+  }
+
+  private String withPort(String host) {
+    return port < 0 ? host : host + ":" + port;
   }
 }

@@ -216,7 +216,7 @@ public final class Grant implements AutoCloseable {
           boolean wasForced = lease.wasForced || HoldfastException.hasCode(why, "notHeld");
           // The work finished under the lock, so a lease deadline that passes now is not a loss.
           if (lease.hasTimedOut() || HoldfastException.hasCode(why.getCause(), "closed")) {
-            why = cell.router.unavailable();
+            why = cell.outage.unavailable();
           } else if (HoldfastException.hasCode(why, "notHeld")) {
             why = newLoss(why);
           } else if (why instanceof LockLostException) {

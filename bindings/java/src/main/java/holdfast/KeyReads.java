@@ -74,10 +74,9 @@ final class KeyReads {
         ? text.getBytes(StandardCharsets.UTF_8) : Base64.getDecoder().decode(base64);
   }
 
-  /** Returns a read that rejects an incomplete response, such as a proxy's empty one. */
+  /** Returns a read that rejects an incomplete response. */
   private static Request request(String path, Map<String, ?> fields, Predicate<Answer> isComplete) {
     var request = new Request("GET", path, fields, LockOptions.USUAL_TTL_MS);
-    request.isAboutKeys = true;
     request.check = answer -> answer.error() != null || isComplete.test(answer)
         ? null : "the response doesn't describe the requested keys";
     return request;

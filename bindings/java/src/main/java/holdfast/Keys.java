@@ -52,7 +52,7 @@ public final class Keys {
         if (!Mirror.isOutdated(error)) {
           throw error;
         }
-        Thread.sleep(Pace.jitter(Pace.attemptTimeoutMs(LockOptions.USUAL_TTL_MS)));
+        Thread.sleep(Pace.jitter(Pace.patienceMs(LockOptions.USUAL_TTL_MS)));
       }
     }
   }
@@ -99,7 +99,7 @@ public final class Keys {
   }
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
-    request.failsOnTls = true;
+    request.givesUp = true;
     return Reads.await(call -> cell.within(Cell.OPEN_WITHIN_MS, call)
         .run(limited -> cell.askOwn(request, limited)), clientScope);
   }

@@ -39,7 +39,6 @@ public final class KeysObserver implements AutoCloseable {
   public List<KeyValue> next() throws HoldfastException, InterruptedException {
     reading.lockInterruptibly();
     try {
-      reads.startWaiting();
       while (true) {
         if (advance()) {
           List<KeyValue> keys = mirror.keys();
@@ -50,12 +49,11 @@ public final class KeysObserver implements AutoCloseable {
         }
       }
     } finally {
-      reads.stopWaiting();
       reading.unlock();
     }
   }
 
-  /** Closes the observer's connection. A call of next() that is waiting then throws. */
+  /** Closes the observer. A call of next() that is waiting then throws. */
   @Override
   public void close() {
     reads.close();
@@ -75,15 +73,14 @@ public final class KeysObserver implements AutoCloseable {
       if (!Mirror.isOutdated(error)) {
         throw error;
       }
-      reads.sleep(Pace.jitter(ObserverReads.POLL_EVERY_MS));
+      reads.sleep(Pace.jitter(ObserverReads.COMPACTED_PAUSE_MS));
     }
     return !mustLoad;
   }
 
   private void poll() throws HoldfastException, InterruptedException {
     long cursor = mirror.cursor();
-    Answer page = reads.poll(KeyReads.poll(prefix, cursor, ObserverReads.LONG_POLL_MS),
-        KeyReads.poll(prefix, cursor, 0));
+    Answer page = reads.read(KeyReads.poll(prefix, cursor, ObserverReads.LONG_POLL_MS));
     mirror.checkRules(page);
     if (page.list("items").isEmpty()) {
       // Don't spin if a proxy responds without waiting.
@@ -101,7 +98,7 @@ public final class KeysObserver implements AutoCloseable {
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
     // Fail on a TLS error only before the first report. Later, a certificate rotation may cause it.
-    request.failsOnTls = reported == null;
+    request.givesUp = reported == null;
     return reads.read(request);
   }
 }

@@ -20,7 +20,6 @@ public final class LeaderObserver implements AutoCloseable {
   private boolean mayHaveChanged;
   private boolean hasReported;
   private Optional<Leader> reported = Optional.empty();
-  private long newestTerm;
 
   LeaderObserver(Cell cell, Scope clientScope, String name) {
     this.name = name;
@@ -41,7 +40,6 @@ public final class LeaderObserver implements AutoCloseable {
   public Optional<Leader> next() throws HoldfastException, InterruptedException {
     reading.lockInterruptibly();
     try {
-      reads.startWaiting();
       while (true) {
         try {
           if (advance()) {
@@ -52,12 +50,11 @@ public final class LeaderObserver implements AutoCloseable {
         }
       }
     } finally {
-      reads.stopWaiting();
       reading.unlock();
     }
   }
 
-  /** Closes the observer's connection. A call of next() that is waiting then throws. */
+  /** Closes the observer. A call of next() that is waiting then throws. */
   @Override
   public void close() {
     reads.close();
@@ -72,14 +69,13 @@ public final class LeaderObserver implements AutoCloseable {
     } else if (mayHaveChanged) {
       return readState();
     } else {
-      Answer events = reads.poll(Reads.events(name, cursor, ObserverReads.LONG_POLL_MS),
-          Reads.events(name, cursor, 0));
+      Answer events = reads.read(Reads.events(name, cursor, ObserverReads.LONG_POLL_MS));
       // A new cell's cursor is 0, and a poll from 0 omits compacted events without an error. After
       // such a poll, read the lock even if no event arrived.
       mayHaveChanged = !events.list("items").isEmpty() || cursor.equals("0");
       boolean isBehind = mayHaveChanged && events.flag("more");
       cursor = isBehind ? null : events.text("upto");
-      if (events.list("items").isEmpty()) { // don't spin if a proxy responds without waiting
+      if (events.list("items").isEmpty()) { // don't spin if the poll returns without waiting
         reads.sleep(events.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
       }
     }
@@ -87,17 +83,8 @@ public final class LeaderObserver implements AutoCloseable {
   }
 
   private boolean readState() throws HoldfastException, InterruptedException {
-    Request request = Reads.lock(name);
-    long known = newestTerm;
-    var describes = request.check;
-    // Reject an older term. Reads are linearizable, but a response without the Holdfast-Cell header
-    // may come from a restored copy of the cell.
-    request.check = lock -> termOf(lock) != 0 && termOf(lock) < known
-        ? "the response is stale: its leader's token is below " + known : describes.apply(lock);
-    Answer lock = read(request);
-    Optional<Leader> leader = Leader.of(lock);
+    Optional<Leader> leader = Leader.of(read(Reads.lock(name)));
     final boolean isNews = !hasReported || !leader.equals(reported);
-    newestTerm = Math.max(newestTerm, termOf(lock));
     mayHaveChanged = false;
     hasReported = true;
     reported = leader;
@@ -106,7 +93,7 @@ public final class LeaderObserver implements AutoCloseable {
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
     // Fail on a TLS error only before the first report. Later, a certificate rotation may cause it.
-    request.failsOnTls = !hasReported;
+    request.givesUp = !hasReported;
     return reads.read(request);
   }
 
@@ -115,11 +102,6 @@ public final class LeaderObserver implements AutoCloseable {
       throw error;
     }
     cursor = null;
-    reads.sleep(Pace.jitter(ObserverReads.POLL_EVERY_MS));
-  }
-
-  /** Returns the token of an election's leader, or else 0. */
-  private static long termOf(Answer lock) {
-    return Leader.of(lock).map(Leader::token).orElse(0L);
+    reads.sleep(Pace.jitter(ObserverReads.COMPACTED_PAUSE_MS));
   }
 }

@@ -8,6 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
+import javax.net.ssl.SSLContext;
 
 /** A lease, and the deadline until which its locks are certainly held. Renewer extends it. */
 final class Lease {
@@ -16,7 +17,7 @@ final class Lease {
 
   /** The parameters of a lease. A session is reused only for a lock with the same terms. */
   record Terms(long ttlMs, long minHoldMs) {
-    // Check the TTL here, because the attempt timeout derives from it. The cell checks the rest.
+    // Check the TTL here, because the patience derives from it. The cell checks the rest.
     Terms {
       if (ttlMs < 500 || ttlMs > 86_400_000) {
         throw new IllegalArgumentException(
@@ -37,7 +38,7 @@ final class Lease {
   final String id;
   final String number; // the lease's own ID, to which keys are attached
   final String path;
-  final long attemptTimeoutMs;
+  final SSLContext files; // those of the stream that opened the lease; null without TLS
 
   /** The tokens that were returned to the application. Callers' threads only read this set. */
   final Set<String> tokens = ConcurrentHashMap.newKeySet();
@@ -48,19 +49,11 @@ final class Lease {
   /** The send time of the request that last extended the lease. */
   long sentMs;
 
-  long renewAtMs;
-
-  /** When the next poll is overdue, if a poll last extended the lease, and it has no lock. */
-  long pollOverdueAtMs;
+  /** The renewer sends no renewal before this time. */
+  long notBeforeMs;
 
   /** The grant's first lock, or null without a grant. */
   String lock;
-
-  /** The number of renewal attempts since the lease was last extended. */
-  int misses;
-
-  /** The latest renewal attempt since the lease was last extended, or null. */
-  Renewal renewal;
 
   volatile Throwable failure; // the last renewal error since the lease was extended
   volatile boolean wasForced; // the lease ended because of a forced release
@@ -76,7 +69,7 @@ final class Lease {
     id = opened.text("session");
     number = opened.text("lease");
     path = "/v1/sessions/" + id;
-    attemptTimeoutMs = Pace.attemptTimeoutMs(terms.ttlMs());
+    files = opened.files();
     extend(opened);
   }
 
@@ -91,8 +84,7 @@ final class Lease {
         "ttlMs", terms.ttlMs(), "minHoldMs", terms.minHoldMs(), "owner", ThisProcess.OWNER);
     var request = new Request("POST", "/v1/sessions", body, terms.ttlMs());
     request.check = Lease::checkOpening;
-    request.checkCell = cell::checkId;
-    request.failsOnTls = true;
+    request.givesUp = true;
     request.unused = answer -> deleteUnused(cell, answer.text("session"), terms);
     if (adopt != null) {
       request.late = answer -> adopt.accept(start(cell, terms, answer, true));
@@ -115,26 +107,18 @@ final class Lease {
 
   private static Lease start(Cell cell, Terms terms, Answer opened, boolean forOneHold) {
     var lease = new Lease(cell, terms, opened, forOneHold);
-    cell.renewer.add(lease);
+    cell.renewer.schedule(lease, Pace.LONG_AGO);
     return lease;
   }
 
   CompletableFuture<Void> confirmCell(Scope caller) {
-    return cell.confirm(Answer.cellOfSession(id), caller)
-        .thenRun(() -> cell.router.restore.noteOwnLease(number));
+    return cell.confirm(Answer.cellOfSession(id), cell.main, caller)
+        .thenRun(() -> cell.restore.noteOwnLease(number));
   }
 
   void closeUnused() {
     scope.end(HoldfastException.closed());
     deleteUnused(cell, id, terms);
-  }
-
-  /**
-   * True if the lease holds no lock, and a Client would open another after its loss. A Holdfast has
-   * only one lease.
-   */
-  boolean isReplaceable() {
-    return forOneHold && tokens.isEmpty();
   }
 
   /** Any thread may call this. Once it returns false, it always does. */
@@ -151,16 +135,25 @@ final class Lease {
       if (nowMs < seen.endMs()) {
         return true;
       }
+      Throwable cause = failure;
       var timeout = new LockLostException(seen.holdUntilMs <= seen.deadlineMs ? HELD_TOO_LONG
-          : cell.router.outage.explain("the lease was not renewed before the deadline", failure));
+          : cell.outage.explain("the lease was not renewed before the deadline",
+              cause == null ? cell.outage.lastFailure : cause)); // if no renewal had a stream
       if (validity.compareAndSet(seen, new Validity(seen.deadlineMs, seen.holdUntilMs, timeout))) {
         Loop.MAIN.execute(() -> scope.end(timeout));
       }
     }
   }
 
-  long deadlineMs() {
-    return validity.get().deadlineMs;
+  long renewEveryMs() {
+    // G11: renew before the leader checkpoints a long lease (L5). A later renewal would have to
+    // cancel the checkpoint, which takes a disk write.
+    long ttlMs = terms.ttlMs();
+    return ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000);
+  }
+
+  long renewAtMs() {
+    return sentMs + renewEveryMs();
   }
 
   long endMs() {
@@ -180,7 +173,7 @@ final class Lease {
   void limitHold(long ms) {
     long untilMs = Clock.nowMs() + ms;
     holdUntil(untilMs);
-    cell.renewer.wakeBy(untilMs);
+    cell.renewer.scanBy(untilMs);
   }
 
   /** Clears the maximum hold time for the next grant. Returns false if the lock was lost. */
@@ -196,25 +189,11 @@ final class Lease {
     validity.updateAndGet(old -> new Validity(old.deadlineMs, untilMs, old.timeout));
   }
 
-  /** Sends the first request of an acquire or a release. */
-  CompletableFuture<Answer> beginChange(String route, Map<String, ?> body, Scope caller) {
-    var request = new Request("POST", path + route, body, terms.ttlMs());
-    request.beginsChange = true;
-    return ask(request, caller);
-  }
-
+  /** Sends a request, which also renews the lease. "queued" doesn't count as an error. */
   CompletableFuture<Answer> post(String route, Map<String, ?> body, Scope caller) {
     var request = new Request("POST", path + route, body, terms.ttlMs());
     if (route.equals("/renew")) {
       request.check = answer -> answer.settlesRenewal() ? null : answer.error().getMessage();
-    }
-    return ask(request, caller);
-  }
-
-  /** Sends a request, which also renews the lease. "queued" doesn't count as an error. */
-  private CompletableFuture<Answer> ask(Request request, Scope caller) {
-    if (!request.path.endsWith("/acquire")) {
-      request.freesUntilMs = this::deadlineMs;
     }
     Set<String> known = Set.copyOf(tokens);
     return new Scope(scope, caller).run(own -> cell.ask(request, own)).thenCompose(answer -> {
@@ -256,20 +235,10 @@ final class Lease {
   }
 
   private void extend(Answer answer) {
-    if (answer.deadlineMs() > deadlineMs()) {
-      final long ttlMs = terms.ttlMs();
+    if (answer.deadlineMs() > validity.get().deadlineMs) {
       validity.updateAndGet(old -> new Validity(answer.deadlineMs(), old.holdUntilMs, old.timeout));
       sentMs = answer.sentMs();
-      misses = 0;
-      renewal = null;
       failure = null;
-      boolean onlyWaits =
-          HoldfastException.hasCode(answer.error(), "queued") && answer.list("holds").isEmpty();
-      pollOverdueAtMs = !onlyWaits ? Long.MIN_VALUE
-          : Clock.nowMs() + Math.min(ttlMs / 3, Session.LONGEST_WAIT_MS) + attemptTimeoutMs;
-      // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have
-      // to cancel the checkpoint, which takes a disk write.
-      renewAtMs = sentMs + (ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000));
     }
   }
 

@@ -16,8 +16,8 @@ import java.util.function.Supplier;
 
 /**
  * The package's threads, which all clients share. They start before the first request, and exit
- * only when no lease or request remains, because at the process's thread limit they couldn't be
- * started again.
+ * only when no lease, request or stream remains, because at the process's thread limit they
+ * couldn't be started again.
  *
  * <p>While there is a lease, renewals must share no mutex with callers. Unlocking a mutex wakes
  * only one waiter. If that is a caller's virtual thread, a renewal would wait until the virtual
@@ -35,14 +35,16 @@ final class Loop {
   /** Completes Grant.lost(), which must not wait for other callbacks at the thread limit. */
   static final Executor LOSSES = new BlockingTasks(kept(1, "holdfast-losses"));
 
-  /** Runs DNS lookups and the logger, and closes HTTP clients. */
+  /** Runs DNS lookups and the logger. */
   static final Executor BLOCKING = new BlockingTasks(kept(1, "holdfast-reserve"));
 
-  /** The executor of the JDK's HTTP clients, except the renewer's. */
-  static final Workers HTTP = new Workers(kept(4, "holdfast-http"));
+  /** Runs the Poller, which reads and writes all sockets. */
+  static final Executor IO = kept(1, "holdfast-io");
 
-  /** The renewer's HTTP executor, so that renewals don't queue behind other handshakes. */
-  static final Workers RENEWALS = new Workers(kept(2, "holdfast-renew"));
+  static final Executor HANDSHAKES = kept(2, "holdfast-tls");
+
+  /** Parses large responses, which would delay renewals on the loop. */
+  static final Executor PARSER = kept(1, "holdfast-parser");
 
   // Guards changes of keepsThreads. No thread starts to wait for it while keepsThreads is true.
   private static final Lock LIFECYCLE = new ReentrantLock();
@@ -170,7 +172,7 @@ final class Loop {
     }
   }
 
-  /** While there is a lease or a request, a timer is always pending. */
+  /** While there is a lease, a request or a stream, a timer is always pending. */
   private static boolean isIdle() {
     return STARTING_CALLS.get() == 0 && !SCHEDULER.hasPendingTasks();
   }

@@ -42,9 +42,9 @@ final class OtherCells {
     void count(Throwable response) {
       long nowMs = Clock.nowMs();
       failsAtMs = Math.min(failsAtMs, nowMs + Cell.OPEN_WITHIN_MS);
-      // The timer starts only when the backoff may delay the next response beyond the limit. One
+      // The timer starts only when a pause may delay the next response beyond the limit. One
       // stray response at the start of an outage therefore doesn't fail the call.
-      if (timer == null && failsAtMs - nowMs <= Backoff.LONGEST_DELAY_MS) {
+      if (timer == null && failsAtMs - nowMs <= Address.LONGEST_PAUSE_MS) {
         timer = Loop.after(Math.max(failsAtMs - nowMs, 0),
             () -> scope.end(HoldfastException.unavailable(new Replaced(response))));
       }
@@ -91,7 +91,7 @@ final class OtherCells {
       areResponding = true;
       calls.stream().filter(call -> foreign.isRestored || !call.isCampaign)
           .forEach(call -> call.count(foreign));
-    } else if (error instanceof Answer.Unusable unusable && unusable.isOutage) {
+    } else if (error instanceof Answer.Unusable unusable && unusable.isFromNode) {
       onOwnCell(); // it still exists, but may have no leader
     }
   }

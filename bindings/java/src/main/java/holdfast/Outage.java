@@ -9,20 +9,26 @@ import java.util.List;
  * loop changes it, but any thread may describe it.
  */
 final class Outage {
+  static final String NO_RESPONSE = "no response";
+
   /**
    * The error is the latest one, or empty if the address has only been unresponsive. The address is
-   * silent if an attempt has become overdue since that error.
+   * silent if it has been unresponsive since that error.
    */
   private record Failure(Target target, String error, boolean isSilent) {
     String text() {
       if (error.isEmpty()) {
-        return "no response";
+        return NO_RESPONSE;
       }
       String prefix = target + ": ";
       String text = error.startsWith(prefix) ? error.substring(prefix.length()) : error;
-      return isSilent ? "no response (earlier: " + text + ")" : text;
+      return isSilent && !text.equals(NO_RESPONSE)
+          ? NO_RESPONSE + " (earlier: " + text + ")" : text;
     }
   }
+
+  /** The last attempt's error, or null. */
+  volatile Throwable lastFailure;
 
   private final List<Endpoint> endpoints;
   private volatile List<Failure> failures = List.of(); // replaced, and never modified
@@ -33,6 +39,15 @@ final class Outage {
 
   void clear() {
     failures = List.of();
+    lastFailure = null;
+  }
+
+  void noteFailure(Target target, Throwable error) {
+    noteError(target, error);
+    // Keep an earlier error about another cell, which tells the user more than a later failure.
+    if (error instanceof Answer.Foreign || !(lastFailure instanceof Answer.Foreign)) {
+      lastFailure = error;
+    }
   }
 
   void noteError(Target target, Throwable error) {
@@ -45,11 +60,15 @@ final class Outage {
     note(new Failure(target, earlier, true));
   }
 
+  String describe() {
+    return describe(lastFailure);
+  }
+
   /**
    * Lists each endpoint's failure, after the cause unless that is one of them. The cause may be
    * null. The result is empty if nothing has failed.
    */
-  String describe(Throwable cause) {
+  private String describe(Throwable cause) {
     List<Failure> all = failures;
     var parts = new ArrayList<String>();
     if (cause != null) {
@@ -62,6 +81,10 @@ final class Outage {
       endpoints.forEach(endpoint -> parts.addAll(describeEndpoint(endpoint, all)));
     }
     return Messages.printable(String.join("; ", parts));
+  }
+
+  HoldfastException unavailable() {
+    return explain(HoldfastException.UNAVAILABLE, lastFailure);
   }
 
   /** Returns an exception with the code unavailable, whose message has each endpoint's failure. */
@@ -83,7 +106,7 @@ final class Outage {
     Endpoint endpoint = latest.target.endpoint();
     var kept = new ArrayList<>(failures);
     kept.removeIf(old -> old.target.equals(latest.target)
-        || old.target.endpoint() == endpoint && !endpoint.targets().contains(old.target));
+        || old.target.endpoint() == endpoint && !endpoint.targets.contains(old.target));
     kept.add(latest);
     failures = kept;
   }

@@ -18,11 +18,9 @@ final class Pool {
   private static final long LONGEST_SPARE_MS = 5000;
   // Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
   private static final long WITHDRAW_WITHIN_MS = 5000;
-  // This long before close() gives up, it ends the retry delays, for the requests' last attempts.
-  private static final long LAST_CLOSES_FROM_MS = 1500;
 
   private final Cell cell;
-  private final Map<Session, Object> open = new HashMap<>(); // with their original TLS contexts
+  private final Set<Session> open = new HashSet<>();
   private final Map<Session, Future<?>> idle = new HashMap<>();
   private final ArrayDeque<Session> byAge = new ArrayDeque<>(); // idle; the newest is reused first
   private final Set<CompletableFuture<?>> deletions = new HashSet<>();
@@ -55,32 +53,32 @@ final class Pool {
       if (session.lease.terms.equals(terms)) {
         newestFirst.remove();
         idle.remove(session).cancel(false);
-        if (open.get(session) == files) {
+        if (session.lease.files == files) {
           return CompletableFuture.completedFuture(session);
         }
         // The session may use an old certificate, and banning that would revoke the session.
         discard(session);
       }
     }
-    return Lease.open(cell, terms, scope, lease -> adopt(lease, files)).thenApply(lease -> {
+    return Lease.open(cell, terms, scope, this::adopt).thenApply(lease -> {
       var session = new Session(lease);
-      open.put(session, files);
+      open.add(session);
       return session;
     });
   }
 
   /** Pools a lease that opened after its caller gave up, if it is from the client's own cell. */
-  private void adopt(Lease lease, Object files) {
+  private void adopt(Lease lease) {
     if (isClosed) {
       lease.closeUnused();
       return;
     }
     var session = new Session(lease);
-    open.put(session, files);
+    open.add(session);
     lease.confirmCell(lease.scope).whenComplete((done, error) -> {
       if (error == null) {
         keepIdle(session, LONGEST_SPARE_MS);
-      } else if (open.keySet().remove(session)) {
+      } else if (open.remove(session)) {
         lease.closeUnused();
       }
     });
@@ -108,7 +106,7 @@ final class Pool {
   }
 
   private void keepIdle(Session session, long longestMs) {
-    if (open.containsKey(session)) {
+    if (open.contains(session)) {
       long idleMs = Math.min(session.lease.terms.ttlMs(), longestMs);
       idle.put(session, Loop.after(idleMs, () -> discard(session)));
       byAge.add(session);
@@ -117,7 +115,7 @@ final class Pool {
 
   /** Closes a session. The future completes when the deletion has finished. */
   CompletableFuture<?> discard(Session session) {
-    if (!open.keySet().remove(session)) {
+    if (!open.remove(session)) {
       return CompletableFuture.completedFuture(null);
     }
     if (idle.containsKey(session)) {
@@ -138,18 +136,15 @@ final class Pool {
 
   /** Stops renewing a grant's session, without closing it. False if it is already closed. */
   boolean leaveToExpire(Session session) {
-    boolean wasOpen = open.keySet().remove(session);
+    boolean wasOpen = open.remove(session);
     session.lease.scope.end(new LockLostException(HoldfastException.closed()));
     return wasOpen;
   }
 
   CompletableFuture<Void> close() {
     isClosed = true;
-    List.copyOf(open.keySet()).forEach(this::discard);
+    List.copyOf(open).forEach(this::discard);
     var all = CompletableFuture.allOf(deletions.toArray(new CompletableFuture<?>[0]));
-    Future<?> lastCloses =
-        Loop.after(Cell.CLOSE_WITHIN_MS - LAST_CLOSES_FROM_MS, cell.router.delay::endAll);
-    cell.scope.onEnd(() -> lastCloses.cancel(false));
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(scope -> scope.bound(all))
         .exceptionally(expires -> null).thenRun(cell::close);
   }

@@ -15,7 +15,7 @@ final class Reads {
 
   static Request lock(String name) throws HoldfastException {
     Request request = get("/v1/lock?name=" + encoded(name), Map.of());
-    request.failsOnTls = true;
+    request.givesUp = true;
     request.check = answer -> answer.error() != null || answer.text("name").equals(name)
         ? null : "the response doesn't describe the requested lock";
     return request;

@@ -14,11 +14,9 @@ final class Scope {
 
   private final Set<Runnable> listeners = new LinkedHashSet<>();
   private volatile Throwable reason;
-  private long limitMs = Long.MAX_VALUE;
 
   Scope(Scope... parents) {
     for (Scope parent : parents) {
-      limitMs = Math.min(limitMs, parent.limitMs);
       onEnd(parent.onEnd(() -> end(parent.reason)));
     }
   }
@@ -26,11 +24,6 @@ final class Scope {
   /** Returns why the scope ended, or null. Any thread may call this. */
   Throwable reason() {
     return reason;
-  }
-
-  /** Returns when its own or a parent's time limit ends the scope, or Long.MAX_VALUE. */
-  long limitMs() {
-    return limitMs;
   }
 
   void end(Throwable why) {
@@ -42,7 +35,6 @@ final class Scope {
   }
 
   Scope endAfter(long ms, Supplier<Throwable> why) {
-    limitMs = Math.min(limitMs, Clock.nowMs() + ms);
     Future<?> timer = Loop.after(ms, () -> end(why.get()));
     onEnd(() -> timer.cancel(false));
     return this;

@@ -4,13 +4,11 @@ import holdfast.Answer.Hold;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 
 /** Sends one lease's acquires and releases, with sequence numbers. Callers send one at a time. */
 final class Session {
-  static final long LONGEST_WAIT_MS = 5000;
-  private static final long POLL_EVERY_MS = 1000; // for a waiter that can't long-poll
+  private static final long LONGEST_WAIT_MS = 5000;
 
   /** The body and the deadline of an acquire. */
   static final class Wish {
@@ -25,12 +23,10 @@ final class Session {
   }
 
   final Lease lease;
-  private final Router router;
   private long seq;
 
   Session(Lease lease) {
     this.lease = lease;
-    router = lease.cell.router;
   }
 
   /**
@@ -41,10 +37,8 @@ final class Session {
     var body = new HashMap<>(wish.body);
     body.put("seq", ++seq);
     var result = new CompletableFuture<List<Hold>>();
-    router.waiters.add(wish);
-    body.put("waitMs", Pace.SHORT_WAIT_MS); // so that a hung node is detected quickly
-    pollAfter(lease.beginChange("/acquire", body, scope), wish, body, scope, result);
-    return result.whenComplete((holds, error) -> router.waiters.remove(wish));
+    poll(wish, body, 0, scope, result); // briefly, so that a hung node is detected quickly
+    return result;
   }
 
   long nextSeq() {
@@ -55,7 +49,7 @@ final class Session {
     holds.forEach(hold -> lease.tokens.remove(hold.token()));
     CompletableFuture<?> all = CompletableFuture.completedFuture(null);
     for (Hold hold : holds) {
-      all = all.thenCompose(done -> lease.beginChange("/release", releaseBody(hold), scope));
+      all = all.thenCompose(done -> lease.post("/release", releaseBody(hold), scope));
     }
     return all;
   }
@@ -78,36 +72,23 @@ final class Session {
 
   CompletableFuture<Answer> delete(Scope scope) {
     var request = new Request("DELETE", lease.path, Map.of(), lease.terms.ttlMs());
-    request.freesUntilMs = lease::deadlineMs;
     return lease.cell.askInTurn(request, scope).thenCompose(Session::unlessRefused);
   }
 
+  /** Completes the result, or polls again if the response says that the acquire is queued. */
   private void poll(Wish wish, Map<String, Object> body, long waitMs, Scope scope,
       CompletableFuture<List<Hold>> result) {
     body.put("waitMs", Math.max(Pace.SHORT_WAIT_MS, waitMs));
-    pollAfter(lease.post("/acquire", body, scope), wish, body, scope, result);
-  }
-
-  /** Completes the result, or polls again if the response says that the acquire is queued. */
-  private void pollAfter(CompletableFuture<Answer> response, Wish wish, Map<String, Object> body,
-      Scope scope, CompletableFuture<List<Hold>> result) {
-    response.thenAccept(answer -> {
+    lease.post("/acquire", body, scope).thenAccept(answer -> {
       List<Hold> granted = answer.holds("granted");
       long leftMs = wish.untilMs - Clock.nowMs();
       wish.wasQueued |= granted.isEmpty();
       if (!granted.isEmpty() || leftMs <= 0) {
         granted.forEach(hold -> lease.tokens.add(hold.token()));
         result.complete(granted);
-      } else if (router.mayWaitLong(wish)) {
-        // If the response came from the leader hint, keep the next poll short. That poll goes to
-        // the preferred address, which may be hung.
-        long longestMs = answer.isHinted()
-            ? Pace.SHORT_WAIT_MS : Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
-        poll(wish, body, Math.min(leftMs, longestMs), scope, result);
       } else {
-        new Scope(scope, lease.scope)
-            .endAfter(Math.min(leftMs, Pace.jitter(POLL_EVERY_MS)), CancellationException::new)
-            .onEnd(() -> poll(wish, body, 0, scope, result));
+        long longestMs = Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
+        poll(wish, body, Math.min(leftMs, longestMs), scope, result);
       }
     }).exceptionally(error -> {
       result.completeExceptionally(error);
@@ -121,7 +102,6 @@ final class Session {
 
   private CompletableFuture<Answer> change(String route, Map<String, ?> body, Scope scope) {
     var request = new Request("POST", lease.path + route, body, lease.terms.ttlMs());
-    request.freesUntilMs = lease::deadlineMs;
     return lease.cell.ask(request, scope).thenCompose(Session::unlessRefused);
   }
 

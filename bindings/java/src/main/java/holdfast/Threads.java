@@ -28,21 +28,7 @@ final class Threads {
     }
   }
 
-  static boolean canStart() {
-    try {
-      Thread probe = daemons("holdfast-probe").newThread(() -> { });
-      probe.start();
-      // Wait for the probe to exit, because it may occupy the last thread that the limit allows.
-      probe.join();
-    } catch (OutOfMemoryError noThread) {
-      return false;
-    } catch (InterruptedException interrupted) {
-      Thread.currentThread().interrupt();
-    }
-    return true;
-  }
-
-  /** A pool that never rejects a task, because that would shut an HttpClient down permanently. */
+  /** A pool that accepts a task even if it can't start a thread. */
   static ThreadPoolExecutor fixed(int threads, String name) {
     var pool = new ThreadPoolExecutor(threads, threads, IDLE_MS, TimeUnit.MILLISECONDS,
         new LinkedBlockingQueue<>(), daemons(name)) {
