@@ -12,11 +12,11 @@ constexpr auto kLagKept = base::Duration::from_ms(60'000);
 }  // namespace
 
 void EventPolls::wait(EventPoll& poll, std::string name, bool exact, base::Instant until) {
-  const auto [at, is_new] = polls_.try_emplace(&poll, Poll{std::move(name), exact, until});
+  if (!exact) count_length(name.size(), 1);
+  const auto named = (exact ? exact_ : prefixes_).try_emplace(std::move(name)).first;
+  const auto place = named->second.insert(named->second.end(), &poll);
+  const bool is_new = polls_.try_emplace(&poll, Poll{named, place, exact, until}).second;
   HF_ASSERT(is_new);
-  const Poll& entry = at->second;
-  (exact ? exact_ : prefixes_).emplace(entry.name, &poll);
-  if (!exact) count_length(entry.name.size(), 1);
   deadlines_.emplace(until, &poll);
 }
 
@@ -28,15 +28,11 @@ void EventPolls::forget(EventPoll& poll) {
     return;
   }
   const Poll& entry = at->second;
-  erase_from(entry.exact ? exact_ : prefixes_, entry.name, &poll);
-  if (!entry.exact) count_length(entry.name.size(), -1);
+  if (!entry.exact) count_length(entry.name->first.size(), -1);
+  entry.name->second.erase(entry.place);
+  if (entry.name->second.empty()) (entry.exact ? exact_ : prefixes_).erase(entry.name);
   deadlines_.erase({entry.until, &poll});
   polls_.erase(at);
-}
-
-void EventPolls::erase_from(ByName& polls, std::string_view name, EventPoll* poll) {
-  const auto [first, last] = polls.equal_range(name);
-  polls.erase(std::find_if(first, last, [poll](const auto& each) { return each.second == poll; }));
 }
 
 void EventPolls::count_length(size_t length, int change) {
@@ -98,7 +94,7 @@ void EventPolls::find_due(std::string_view name) {
 
 void EventPolls::take_all(ByName& polls, std::string_view name) {
   for (auto at = polls.find(name); at != polls.end(); at = polls.find(name)) {
-    EventPoll* poll = at->second;
+    EventPoll* poll = at->second.front();
     forget(*poll);
     due_.push_back(poll);
   }

@@ -5,6 +5,8 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <list>
 #include <map>
 #include <set>
 #include <string>
@@ -49,17 +51,18 @@ class EventPolls {
   bool look(const locks::LockTable& table, base::Instant now);
 
  private:
+  // Thousands of polls may wait for one name, so removing one must not search through them.
+  using ByName = std::map<std::string, std::list<EventPoll*>, std::less<>>;  // no list is empty
   struct Poll {
-    std::string name;
+    ByName::iterator name;
+    std::list<EventPoll*>::iterator place;  // in that name's list
     bool exact = false;
     base::Instant until;
   };
-  using ByName = std::unordered_multimap<std::string_view, EventPoll*>;  // views into polls_
 
   void find_due(std::string_view name);
   void take_all(ByName& polls, std::string_view name);
   void take_all();
-  static void erase_from(ByName& polls, std::string_view name, EventPoll* poll);
   void count_length(size_t length, int change);
 
   std::unordered_map<EventPoll*, Poll> polls_;
