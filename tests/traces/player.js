@@ -2,18 +2,12 @@
 "use strict";
 
 const dns = require("node:dns/promises");
-const { EventEmitter } = require("node:events");
-const http = require("node:http");
-const https = require("node:https");
 const { performance } = require("node:perf_hooks");
 const { createInterface } = require("node:readline");
 const timers = require("node:timers");
 
 const CLOCK_ORIGIN_MS = 3600000;
-const NETWORK_ERRORS = {
-  reset: "ECONNRESET", refused: "ECONNREFUSED", tls: "ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE",
-  descriptors: "EMFILE",
-};
+const NETWORK_ERRORS = { reset: "ECONNRESET", tls: "ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE" };
 
 let atMs = 0;
 let reports = [];
@@ -34,6 +28,7 @@ timers.setTimeout = global.setTimeout = (ring, ms) => {
   alarms.sort((one, other) => one.atMs - other.atMs);
   return alarm;
 };
+global.setInterval = global.clearInterval = () => {}; // they only keep the process alive
 global.clearTimeout = (alarm) => {
   alarms = alarms.filter((each) => each !== alarm);
 };
@@ -51,84 +46,51 @@ async function advance(toMs) {
 
 // -- the network ----------------------------------------------------------------------------------
 
-const attempts = []; // by ID
-
-class FakeRequest extends EventEmitter {
-  constructor({ host: address, socketPath, method, path, agent }) {
-    super();
-    const host = socketPath || address;
-    this.path = path;
-    this._id = attempts.push(this) - 1;
-    this._details = { id: this._id, host, method, path: path.split("?")[0] };
-    this._idle = agent.freeSockets[host] = agent.freeSockets[host] || [];
-    this._idle.pop();
-    this._isPending = true;
-    this.socket = { unref() {} };
-  }
-
-  end(body = "") {
-    report("send", { ...this._details, body });
-  }
-
-  destroy(error) {
-    if (this._isPending) report("hang up", { id: this._id });
-    this._isPending = false;
-    queueMicrotask(() => this.emit("error", error));
-  }
-
-  fail({ error }) {
-    this._isPending = false;
-    const syscall = error === "refused" ? "connect" : "read";
-    this.emit("error", Object.assign(new Error(error), { code: NETWORK_ERRORS[error], syscall }));
-  }
-
-  respond({ status, cell, leader, body }) {
-    const response = Object.assign(new EventEmitter(), {
-      statusCode: status,
-      headers: { "holdfast-cell": cell, "holdfast-leader": leader },
-      setEncoding: () => response,
-      socket: { destroy: () => this.destroy() },
-    });
-    this.emit("response", response);
-    response.emit("data", body);
-    response.emit("end");
-    if (!this._isPending) return;
-    this._isPending = false;
-    response.socket.destroy = () => {
-      this._idle.pop();
-      report("close idle");
-    };
-    this._idle.push(response.socket);
-  }
-}
-
-http.request = https.request = (options) => new FakeRequest(options);
-
 let addresses = {}; // by host name
 dns.lookup = async (host) => addresses[host].map((address) => ({ address }));
 
-// -- the client -----------------------------------------------------------------------------------
-
 // The package keeps some of the functions above, so it is loaded after they have been replaced.
 const [, , source] = process.argv;
+const { UpgradeError } = require(`${source}/refusal.js`);
+
+const listeners = []; // by the number of their stream
+
+require(`${source}/websocket.js`).WebSocket = class {
+  constructor({ endpoint, address }, _files, listener) {
+    const { host, path } = endpoint.connectOptions(address);
+    this._stream = listeners.push(listener) - 1;
+    report("dial", { stream: this._stream, host: path ?? host });
+  }
+
+  send(message) {
+    report("send", { stream: this._stream, message });
+  }
+
+  close() {
+    report("close", { stream: this._stream });
+  }
+
+  flush() {}
+
+  keepAlive() {}
+};
+
+// -- the client -----------------------------------------------------------------------------------
+
 const { Scope } = require(`${source}/abort.js`);
 const { Client } = require(`${source}/client.js`);
-const { Lease } = require(`${source}/lease.js`);
 
 let client;
+let files; // the client's TLS files
 const calls = new Map();
 const grants = new Map(); // by the name of their call, until they are released
 
-async function ask({ name, kind, path, ttlMs, waitMs }) {
-  const change = { session: path.split("/")[3], kind };
-  const frees = { deadline: Date.now() + ttlMs };
+async function ask({ name, kind, path, ttlMs, waitMs, padding }) {
   const request = {
-    method: "POST", path, ttlMs, body: waitMs ? { waitMs } : {},
+    method: "POST", path, ttlMs, waitMs, body: { reason: "x".repeat(padding) },
     ...{
-      open: { unused() {}, failsOnTls: true },
-      acquire: { change },
-      release: { change, frees },
-      renew: { frees },
+      open: { unused() {}, givesUp: true },
+      renew: { isRenewal: true },
       read: { method: "GET", body: undefined },
     }[kind],
   };
@@ -158,12 +120,12 @@ const COMMANDS = {
     addresses = hosts;
     [atMs, alarms] = [0, []]; // without its alarms, the previous trace's client never runs again
     client = new Client({ endpoints, logger() {} });
+    files = {};
+    client._cell.credentials.current = () => files;
   },
-  confirm: ({ cell }) => void client._cell.confirm(cell, new Scope()),
+  confirm: ({ cell }) => void client._cell.confirm(cell, client._cell.main, new Scope()),
   start: ({ requests }) => requests.forEach(ask),
   lock: ({ names, ttlMs }) => names.forEach((name) => lock(name, ttlMs)),
-  session: ({ name, ttlMs }) =>
-    reportEnd(name, Lease.open(client._cell, { ttlMs, minHoldMs: 0 }, client._cell.signal)),
   release({ name }) {
     const grant = grants.get(name);
     grants.delete(name);
@@ -174,10 +136,29 @@ const COMMANDS = {
     reportEnd(name, client.leader(election, { signal: calls.get(name).signal }));
   },
   cancel: ({ name }) => calls.get(name).abort(),
-  respond: (command) => attempts[command.id].respond(command),
-  fail: (command) => attempts[command.id].fail(command),
   close: () => void client.close(),
+  rotate() {
+    files = {};
+    client._cell.reviewStreams();
+  },
+  async resolve({ hosts }) {
+    addresses = hosts;
+    for (const endpoint of client._cell.endpoints) {
+      if (endpoint._host in hosts) await endpoint._resolve();
+    }
+    client._cell.reviewStreams();
+  },
   advance: ({ toMs }) => advance(toMs),
+  connected: ({ stream }) => listeners[stream].onConnected(),
+  bytes: ({ stream }) => listeners[stream].onBytes(),
+  receive({ stream, message }) {
+    listeners[stream].onBytes();
+    listeners[stream].onMessage(message);
+  },
+  refuse: ({ stream, status, cell, body }) =>
+    listeners[stream].onClosed(new UpgradeError(status, cell, body)),
+  fail: ({ stream, error }) =>
+    listeners[stream].onClosed(Object.assign(new Error(error), { code: NETWORK_ERRORS[error] })),
 };
 
 async function play() {

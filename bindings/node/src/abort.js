@@ -1,8 +1,6 @@
 // Cancellation: scopes with many listeners, several parents, and a timeout that can be cleared.
 "use strict";
 
-const { now } = require("./clock.js");
-
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 /**
@@ -12,8 +10,6 @@ const LONGEST_TIMER_MS = 2 ** 31 - 1;
 class Scope {
   constructor() {
     this.aborted = false;
-    /** When its own or a parent's time limit aborts it. */
-    this.limit = Infinity;
     /** @type {any} */
     this.reason = undefined;
     /** @type {Set<() => void>} */
@@ -87,10 +83,6 @@ function onAbort(signal, listener) {
  */
 async function scoped(parents, work, limit) {
   const scope = new Scope();
-  if (limit) scope.limit = now() + limit.ms;
-  for (const each of parents) {
-    if (each instanceof Scope) scope.limit = Math.min(scope.limit, each.limit);
-  }
   const removers = parents.map((each) => each && onAbort(each, () => scope.abort(each.reason)));
   const timer = limit && limit.ms <= LONGEST_TIMER_MS
     ? setTimeout(() => scope.abort(limit.error()), limit.ms) : undefined;

@@ -3,7 +3,7 @@
 
 const { now } = require("./clock.js");
 const { hasCode } = require("./errors.js");
-const { SHORT_WAIT_MS } = require("./pace.js");
+const { LONGEST_WAIT_MS, SHORT_WAIT_MS } = require("./pace.js");
 
 /**
  * @typedef {import("./abort.js").Scope} Scope
@@ -26,26 +26,17 @@ class Changes {
    * @param {() => void} [onQueued]
    */
   async acquire(asked, until, signal, onQueued) {
-    const seq = ++this._seq;
-    const { waiters } = this.lease.cell;
-    waiters.add(this);
-    try {
-      for (let isPoll = false, waitMs = SHORT_WAIT_MS; ; isPoll = true) {
-        const body = { ...asked, seq, waitMs };
-        const { granted, isHinted } = await this.lease.post("acquire", body, signal, isPoll);
-        if (granted) {
-          for (const { token } of granted) this.lease.tokens.add(token);
-          return granted;
-        }
-        if (onQueued) onQueued();
-        if (now() >= until) return null;
-        // If the response came from the leader hint, keep the next poll short. That poll goes to
-        // the preferred address, which may be hung.
-        const longestMs = isHinted ? SHORT_WAIT_MS : this.lease.terms.ttlMs / 3;
-        waitMs = await this._nextWaitMs(until, longestMs, signal);
+    const body = { ...asked, seq: ++this._seq };
+    for (let waitMs = SHORT_WAIT_MS; ;) {
+      const { granted } = await this.lease.post("acquire", body, signal, waitMs);
+      if (granted) {
+        for (const { token } of granted) this.lease.tokens.add(token);
+        return granted;
       }
-    } finally {
-      waiters.delete(this);
+      if (onQueued) onQueued();
+      if (now() >= until) return null;
+      const longestMs = Math.min(until - now(), this.lease.terms.ttlMs / 3, LONGEST_WAIT_MS);
+      waitMs = Math.max(Math.ceil(longestMs), SHORT_WAIT_MS);
     }
   }
 
@@ -71,8 +62,7 @@ class Changes {
     const { cell, path, terms: { ttlMs }, tokens } = this.lease;
     const known = [...tokens];
     const body = { seq: ++this._seq, ...txn };
-    const request =
-      { method: "POST", path: `${path}/txn`, body, ttlMs, isAboutKeys: true, onFailure };
+    const request = { method: "POST", path: `${path}/txn`, body, ttlMs, onFailure };
     const answer = await cell.ask(request, signal);
     if (!answer.error || hasCode(answer.error, "leaseNotFound")) this.lease.onAnswer(answer, known);
     return answer;
@@ -87,8 +77,7 @@ class Changes {
     const { cell, path, terms: { ttlMs }, tokens } = this.lease;
     const change = async (/** @type {string} */ route, /** @type {object} */ fields) => {
       const body = { seq: ++this._seq, ...fields };
-      const request = { method: "POST", path: path + route, body, ttlMs, frees: this.lease };
-      const answer = await cell.ask(request, signal);
+      const answer = await cell.ask({ method: "POST", path: path + route, body, ttlMs }, signal);
       if (answer.error && !hasCode(answer.error, "notHeld")) throw answer.error;
       return answer;
     };
@@ -100,20 +89,8 @@ class Changes {
   /** @param {Scope} signal */
   async delete(signal) {
     const { cell, path, terms: { ttlMs } } = this.lease;
-    const request = { method: "DELETE", path, ttlMs, frees: this.lease };
-    const { error } = await cell.askInTurn(request, signal);
+    const { error } = await cell.askInTurn({ method: "DELETE", path, ttlMs }, signal);
     if (error) throw error;
-  }
-
-  /**
-   * Returns the waitMs of an acquire's next poll, once that poll may be sent.
-   * @param {number} until
-   * @param {number} longestMs
-   * @param {Scope} [signal]
-   */
-  _nextWaitMs(until, longestMs, signal) {
-    const leftMs = Math.max(until - now(), 0);
-    return this.lease.cell.nextWaitMs(this, leftMs, longestMs, [signal, this.lease.signal]);
   }
 }
 

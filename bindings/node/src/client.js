@@ -100,7 +100,7 @@ class Client {
   async campaign(name, value, options = {}) {
     options = checkOptions(this._cell.log, "campaign", options);
     const call = readCampaignOptions(name, value, options);
-    return this._cell.router.otherCells.unlessReplaced([this._leaders.closing], true,
+    return this._cell.otherCells.unlessReplaced([this._leaders.closing], true,
       (untilReplaced) => this._lockOrThrow(name, call, untilReplaced));
   }
 

@@ -14,8 +14,8 @@ const POOLED_TERMS = { ttlMs: DEFAULT_TTL_MS, minHoldMs: 0 };
 // The limit on a client's concurrent writes, each of which needs a session. A burst would otherwise
 // exhaust a quota of leases, and take all of MAX_OPENINGS, which some releases need.
 const MAX_WRITES = 32;
-// The limit on writes whose values exceed LARGE_WRITE_BYTES, including those of grants. Many
-// uploads would all be overdue on a low-bandwidth link, and their retries would congest it.
+// The limit on writes whose values exceed LARGE_WRITE_BYTES, including those of grants. On a
+// low-bandwidth link, more uploads would delay the reads that share their stream.
 const MAX_LARGE_WRITES = 4;
 const LARGE_WRITE_BYTES = 16 << 10;
 

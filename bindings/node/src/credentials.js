@@ -6,7 +6,6 @@ const { readFileSync } = require("node:fs");
 const { createSecureContext } = require("node:tls");
 const { now } = require("./clock.js");
 const { invalid } = require("./errors.js");
-const { keyExchangeGroups } = require("./groups.js");
 
 const REREAD_EVERY_MS = 1000;
 const ROLES = ["CA", "certificate", "key"];
@@ -94,8 +93,7 @@ class Credentials {
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");
     // With a partial chain, the CA may be an intermediate one.
-    this._context = createSecureContext(
-      { ca, allowPartialTrustChain: Boolean(ca), cert, key, ecdhCurve: keyExchangeGroups() });
+    this._context = createSecureContext({ ca, allowPartialTrustChain: Boolean(ca), cert, key });
     [this._contents, this._cert] = [contents, cert || ""];
   }
 }

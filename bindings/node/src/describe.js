@@ -16,8 +16,8 @@ function lockRequest(name) {
     method: "GET",
     path: `/v1/lock?name=${encodeURIComponent(name)}`,
     ttlMs: DEFAULT_TTL_MS,
-    failsOnTls: true,
-    // A proxy's empty response is not a free lock.
+    givesUp: true,
+    // An empty response is not a free lock.
     check: (answer) => (answer.error || answer.name === name
       ? undefined : new Error("the response doesn't describe the requested lock")),
   };

@@ -8,37 +8,11 @@ const { captureContext } = require("./context.js");
 const { invalid } = require("./errors.js");
 const { quoted } = require("./message.js");
 
-const HEADERS = { "Content-Type": "application/json" };
-// Asks the node to wait up to 30 s for a slow leader, instead of the default 3 s. The long wait
-// delays no retry, because the renewer starts the next attempt without cancelling this one.
-const RENEWAL_HEADERS = { ...HEADERS, "Holdfast-Timeout-Ms": "30000" };
 const DEFAULT_PORT = "7420";
 const ENDPOINT = /^(https?:\/\/)?(?:[^/]*@)?(\[.*?\]|[^:/;'"]+)(?::(\d+))?([/?#].*)?$/i;
 const RESOLVE_EVERY_MS = 2000;
 
-/** One address of an endpoint. */
-class Target {
-  /**
-   * @param {Endpoint} endpoint
-   * @param {string} address
-   */
-  constructor(endpoint, address) {
-    this.endpoint = endpoint;
-    this.address = address;
-    /** When this address last extended a lease. */
-    this.renewedAt = -Infinity;
-    /** False if the node or proxy at this address rejects POST /v1/renew. */
-    this.takesBatches = true;
-    this.probedAt = -Infinity;
-    /** How many times in a row a single renewal succeeded right after a batch had failed. */
-    this.strikes = 0;
-    /** When this address last rejected POST /v1/batch. */
-    this.refusedChangesAt = -Infinity;
-  }
-}
-
-/** @param {URL} url */
-const hostOf = (url) => url.hostname.replace(/^\[|\]$/g, "");
+/** @typedef {{endpoint: Endpoint, address: string}} Target One address of an endpoint. */
 
 /**
  * @param {string} text
@@ -65,54 +39,35 @@ class Endpoint {
    */
   constructor(text, hasTls) {
     this._socketPath = text.startsWith("unix:") ? text.slice("unix:".length) : undefined;
-    this._url = urlOf(this._socketPath ? "http://localhost" : text, hasTls);
-    this._host = hostOf(this._url);
-    this.hasTls = this._url.protocol === "https:";
-    /** Identifies the endpoint in messages. Unlike the URL, it never contains a password. */
-    this.name = this._socketPath
-      ? text : `${this._url.hostname}:${this._url.port || (this.hasTls ? 443 : 80)}`;
+    const url = urlOf(this._socketPath ? "http://localhost" : text, hasTls);
+    this.hasTls = url.protocol === "https:";
     this.isSocket = !!this._socketPath;
-    /** @type {Target[]} */
-    this._targets = [new Target(this, this._host)];
-    this._resolveAt = this._socketPath || isIP(this._host) ? Infinity : -Infinity;
+    this.hostHeader = url.host;
+    this.basePath = url.pathname.replace(/\/$/, "");
+    this._host = url.hostname.replace(/^\[|\]$/g, "");
+    this._port = Number(url.port || (this.hasTls ? 443 : 80));
+    /** Identifies the endpoint in messages. Unlike the URL, it never contains a password. */
+    this.name = this.isSocket ? text : `${url.hostname}:${this._port}`;
+    /** @type {Target[]} the last known addresses, or until a lookup succeeds the name itself */
+    this.targets = [{ endpoint: this, address: this._host }];
+    /** True if the first lookup has finished, or none is needed. */
+    this.isResolved = this.isSocket || !!isIP(this._host);
+    this._resolveAt = this.isResolved ? Infinity : -Infinity;
     this._inBackground = captureContext();
-    /** Settles when the latest DNS lookup has finished. */
-    this.resolved = Promise.resolve();
-  }
-
-  /** Returns the last known addresses. It never waits for DNS, which would delay renewals. */
-  targets() {
-    if (now() >= this._resolveAt) this.resolved = this._inBackground(() => this._resolve());
-    return this._targets;
   }
 
   /**
-   * Returns this endpoint's targets that match a node's address, by host name or by IP address.
-   * @param {string} hostAndPort
+   * Starts a DNS lookup if one is due. Nothing waits for it, which would delay renewals.
+   * @param {() => void} onResolved
    */
-  targetsAt(hostAndPort) {
-    try {
-      const url = new URL(`${this._url.protocol}//${hostAndPort}`);
-      if (this._socketPath || url.port !== this._url.port) return [];
-      return this.targets().filter(({ address }) => [this._host, address].includes(hostOf(url)));
-    } catch {
-      return []; // the address is malformed
-    }
+  refresh(onResolved) {
+    if (now() >= this._resolveAt) this._inBackground(() => this._resolve().then(onResolved));
   }
 
-  /**
-   * @param {string} address
-   * @param {string} path
-   */
-  requestOptions(address, path) {
-    return {
-      host: address,
-      port: this._url.port,
-      socketPath: this._socketPath,
-      servername: isIP(this._host) ? "" : this._host,
-      path: this._url.pathname.replace(/\/$/, "") + path,
-      headers: { Host: this._url.host, ...(path.endsWith("/renew") ? RENEWAL_HEADERS : HEADERS) },
-    };
+  /** @param {string} address */
+  connectOptions(address) {
+    if (this.isSocket) return { path: this._socketPath };
+    return { host: address, port: this._port, servername: isIP(this._host) ? "" : this._host };
   }
 
   async _resolve() {
@@ -120,12 +75,12 @@ class Endpoint {
     try {
       /** @type {{address: string}[]} */
       const found = await lookup(this._host, { all: true });
-      this._targets = found.map(({ address }) => address).sort().map((address) =>
-        this._targets.find((known) => known.address === address) || new Target(this, address));
+      this.targets = [...new Set(found.map(({ address }) => address))].sort().map((address) =>
+        this.targets.find((known) => known.address === address) ?? { endpoint: this, address });
     } catch {
-      // Keep the old addresses. If there are none, the attempt fails with the DNS error.
+      // Keep the old addresses. If there are none, the dial fails with the DNS error.
     }
-    this._resolveAt = now() + RESOLVE_EVERY_MS;
+    [this.isResolved, this._resolveAt] = [true, now() + RESOLVE_EVERY_MS];
   }
 }
 
@@ -147,4 +102,4 @@ function parseEndpoints(texts, credentials) {
   return credentials.hasCertificate && tcp.length > 0 ? tcp : all;
 }
 
-module.exports = { Endpoint, Target, parseEndpoints };
+module.exports = { Endpoint, parseEndpoints };

@@ -38,7 +38,7 @@ class Grant {
     lease.lock = holds[0].lock;
     if (maxHoldMs) {
       lease.endsAt = now() + maxHoldMs;
-      lease.cell.wakeRenewerBy(lease.endsAt);
+      lease.cell.renewer.scanBy(lease.endsAt);
     }
     this._unlink = onAbort(lease.signal, () => {
       this._ending().abort(nameLoss(holds[0].lock, lease.signal.reason));
@@ -78,7 +78,7 @@ class Grant {
         const { timedOut, wasForced } = session.lease;
         await this._discard(wasForced || hasCode(error, "notHeld"));
         // The work finished under the lock, so a lease deadline that passes now is not a loss.
-        if (timedOut || hasCode(error.cause, "closed")) throw cell.router.unavailable();
+        if (timedOut || hasCode(error.cause, "closed")) throw cell.outage.unavailable();
         const outcome = hasCode(error, "notHeld") ? lost(error) : error;
         this._logLoss(outcome);
         throw nameLoss(this._holds[0].lock, outcome);

@@ -1,9 +1,9 @@
 // Locks, elections and keys from a Holdfast cell, over HTTP. index.d.ts describes the interface.
 //
 // A Client uses a separate session for each grant. A session's Changes sends the requests of one
-// Lease, which tracks the deadline. The Cell runs a Race of overlapping attempts for each request,
-// and has one Renewer for all leases. Both get addresses from the Router, and send on Connections.
-// A change's first attempt goes to the Router's LeaderHint, and the Batcher may combine several.
+// Lease, which tracks the deadline. The Cell runs a Race for each request, and has one Renewer for
+// all leases. A Race sends its attempts on the best Stream of a set of Streams, in which each
+// Address decides when it is dialled.
 "use strict";
 
 const { Client } = require("./client.js");

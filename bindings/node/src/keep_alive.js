@@ -1,7 +1,13 @@
-// Keeps the process alive during a call that runs the program's work.
+// Keeps the process alive during a call that may have no timer or socket of its own.
 "use strict";
 
 const KEEP_ALIVE_MS = 3600000;
+
+/** Returns a function that lets the process exit again. */
+function keepAlive() {
+  const timer = setInterval(() => {}, KEEP_ALIVE_MS);
+  return () => clearInterval(timer);
+}
 
 /**
  * Renewals don't keep the process alive, and neither does work that only waits for its signal.
@@ -9,12 +15,12 @@ const KEEP_ALIVE_MS = 3600000;
  * @param {() => Promise<T>} call
  */
 async function keepingAlive(call) {
-  const timer = setInterval(() => {}, KEEP_ALIVE_MS);
+  const letExit = keepAlive();
   try {
     return await call();
   } finally {
-    clearInterval(timer);
+    letExit();
   }
 }
 
-module.exports = { keepingAlive };
+module.exports = { keepAlive, keepingAlive };

@@ -91,8 +91,7 @@ class Keys {
    */
   _read(fields, signals) {
     const cell = this._client._cell;
-    const request =
-      { ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: true, isAboutKeys: true };
+    const request = { ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, givesUp: true };
     return scoped(signals, (signal) => cell.read(request, signal), cell.within(OPEN_WITHIN_MS));
   }
 }

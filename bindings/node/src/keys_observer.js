@@ -1,11 +1,10 @@
 // Follows the keys under a prefix, for an observer.
 "use strict";
 
-const { sleep } = require("./abort.js");
 const { now } = require("./clock.js");
 const { Mirror } = require("./mirror.js");
-const { LONGEST_PAUSE_MS, ObserverReads } = require("./observer.js");
-const { pauseMs } = require("./pace.js");
+const { ObserverReads, pauseAfterFutile } = require("./observer.js");
+const { LONGEST_WAIT_MS } = require("./pace.js");
 
 /**
  * @typedef {import("../index").KeyValue} KeyValue
@@ -28,23 +27,16 @@ const areSame = (keys, others) => keys.length === others.length &&
  */
 async function* followKeys(cell, prefix, signals) {
   const reads = new ObserverReads(cell, prefix);
-  const mirror =
-    new Mirror(prefix, (fields) => reads.read({ ...fields, isAboutKeys: true }, signals), signals);
+  const mirror = new Mirror(prefix, (fields) => reads.read(fields, signals), signals);
   await mirror.load();
   for (;;) {
     const reported = [...mirror.keys];
     yield [...reported];
-    cell.waiters.add(mirror);
-    try {
-      for (let earlyResponses = 0; areSame(reported, mirror.keys);) {
-        const waitMs = await cell.nextWaitMs(mirror, Infinity, Infinity, signals);
-        const began = now();
-        const hadEvents = await mirror.follow(waitMs);
-        if (hadEvents || now() >= began + waitMs) earlyResponses = 0;
-        else await sleep(pauseMs(earlyResponses++, LONGEST_PAUSE_MS), signals);
-      }
-    } finally {
-      cell.waiters.delete(mirror);
+    for (let earlyResponses = 0; areSame(reported, mirror.keys);) {
+      const began = now();
+      const hadEvents = await mirror.follow(LONGEST_WAIT_MS);
+      if (hadEvents || now() >= began + LONGEST_WAIT_MS) earlyResponses = 0;
+      else await pauseAfterFutile(++earlyResponses, signals);
     }
   }
 }

@@ -2,11 +2,11 @@
 "use strict";
 
 const { Scope, scoped } = require("./abort.js");
-const { CLOSE_WITHIN_MS, LONGEST_WAIT_MS, OPEN_WITHIN_MS } = require("./cell.js");
+const { checkRenewal } = require("./answer.js");
+const { CLOSE_WITHIN_MS, OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { closed, hasCode, invalid, lost } = require("./errors.js");
 const { owner } = require("./owner.js");
-const { attemptTimeoutMs } = require("./pace.js");
 
 /**
  * @typedef {import("./answer.js").Answer} Answer
@@ -28,13 +28,6 @@ function checkOpening(cell, answer) {
   }
   return cell.checkId(cellIdOf(answer.session));
 }
-
-/**
- * Fails for any rejection except leaseNotFound: a retry may succeed at another node, or with a
- * renewed certificate.
- * @param {Answer} answer
- */
-const checkRenewal = ({ error }) => (hasCode(error, "leaseNotFound") ? undefined : error);
 
 /**
  * Closes an unused session, best effort: it holds no lock, and expires anyway.
@@ -60,13 +53,13 @@ class Lease {
    */
   static async open(cell, terms, signal, adopt) {
     const { ttlMs } = terms;
-    // Check the TTL here, because the attempt timeout derives from it. The cell checks the rest.
+    // Check the TTL here, because the patience derives from it. The cell checks the rest.
     if (!Number.isInteger(ttlMs) || ttlMs < 500 || ttlMs > 86400000) {
       throw invalid(`ttlMs is ${ttlMs}, and must be a whole number from 500 to 86400000`);
     }
     const start = (/** @type {Answer} */ answer) => {
       const started = new Lease(cell, terms, answer, !!adopt);
-      cell.renew(started);
+      cell.renewer.schedule(started);
       return started;
     };
     const opened = await scoped([signal], (patient) => cell.askInTurn({
@@ -74,7 +67,7 @@ class Lease {
       path: "/v1/sessions",
       body: { ...terms, owner: owner() },
       ttlMs,
-      failsOnTls: true,
+      givesUp: true,
       check: (answer) => checkOpening(cell, answer),
       unused: (answer) => deleteUnused(cell, answer.session, ttlMs),
       late: adopt && ((answer) => adopt(start(answer))),
@@ -103,7 +96,11 @@ class Lease {
     this.id = opened.session;
     /** The lease's own ID, to which keys are attached. */
     this.number = opened.lease;
-    this.attemptTimeout = attemptTimeoutMs(terms.ttlMs);
+    /** Those of the stream that opened the lease, or undefined without TLS. */
+    this.files = opened.files;
+    // G11: renew before the leader checkpoints a long lease (L5). A later renewal would have to
+    // cancel the checkpoint, which takes a disk write.
+    this.renewEveryMs = terms.ttlMs < 60000 ? terms.ttlMs / 3 : Math.min(terms.ttlMs / 5, 48000);
     this.path = `/v1/sessions/${opened.session}`;
     /** @type {Set<string>} the tokens that were returned to the application */
     this.tokens = new Set();
@@ -120,14 +117,10 @@ class Lease {
     this.sent = -Infinity;
     this.deadline = -Infinity;
     this.renewAt = -Infinity;
-    /** When the next poll is overdue, if a poll last extended the lease, and it has no lock. */
-    this.pollOverdueAt = -Infinity;
     /** When the grant's maximum hold time ends. */
     this.endsAt = Infinity;
-    /** The number of renewal attempts since the lease was last extended. */
-    this.misses = 0;
-    /** @type {import("./renewer.js").Renewal | undefined} the latest such attempt */
-    this.renewal = undefined;
+    /** When the first renewal since the lease was last extended began. */
+    this.renewingSince = Infinity;
     /** @type {Error | undefined} the last renewal error since the lease was extended */
     this.failure = undefined;
     this._extend(opened);
@@ -135,8 +128,8 @@ class Lease {
 
   /** @param {Scope} signal */
   async confirmCell(signal) {
-    await this.cell.confirm(cellIdOf(this.id), signal);
-    this.cell.router.restore.noteOwnLease(this.number);
+    await this.cell.confirm(cellIdOf(this.id), this.cell.main, signal);
+    this.cell.restore.noteOwnLease(this.number);
   }
 
   closeUnused() {
@@ -144,21 +137,13 @@ class Lease {
     deleteUnused(this.cell, this.id, this.terms.ttlMs);
   }
 
-  /**
-   * True if the lease holds no lock, and a Client would open another after its loss. A Session has
-   * only one lease.
-   */
-  isReplaceable() {
-    return this._forOneHold && this.tokens.size === 0;
-  }
-
   isAlive(at = now()) {
     if (this.signal.aborted) return false;
     if (this.endsAt <= Math.min(at, this.deadline)) {
       this.end(lost(new Error("it reached its maximum hold time")));
     } else if (at >= this.deadline) {
-      const cause = this.failure;
-      const details = this.cell.router.outage.describe(cause);
+      const cause = this.failure ?? this.cell.outage.lastFailure; // if no renewal had a stream
+      const details = this.cell.outage.describe(cause);
       const why = `the lease was not renewed before the deadline${details && `: ${details}`}`;
       this.timedOut = true;
       this.end(lost(new Error(why, { cause })));
@@ -177,19 +162,17 @@ class Lease {
   /**
    * Sends a request, which also renews the lease. "queued" doesn't count as an error.
    * @param {"acquire" | "release" | "renew"} kind
-   * @param {{waitMs?: number, [field: string]: unknown}} body
+   * @param {object} body
    * @param {Scope} [signal]
-   * @param {boolean} [isPoll] true for the poll of a queued acquire
+   * @param {number} [waitMs]
    */
-  async post(kind, body, signal, isPoll) {
+  async post(kind, body, signal = this.signal, waitMs) {
     const known = [...this.tokens];
     const request = {
-      method: "POST", path: `${this.path}/${kind}`, body, ttlMs: this.terms.ttlMs,
+      method: "POST", path: `${this.path}/${kind}`, body, waitMs, ttlMs: this.terms.ttlMs,
       check: kind === "renew" ? checkRenewal : undefined,
-      change: kind === "renew" || isPoll ? undefined : { session: this.id, kind },
-      frees: kind === "acquire" ? undefined : this,
     };
-    const answer = await scoped([this.signal, signal], (scope) => this.cell.ask(request, scope));
+    const answer = await this.cell.ask(request, this.signal, signal);
     const isRefusal = answer.error && !hasCode(answer.error, "queued", "leaseNotFound");
     if (!isRefusal) this.onAnswer(answer, known);
     if (!this.isAlive()) throw this.signal.reason;
@@ -209,17 +192,11 @@ class Lease {
   }
 
   /** @param {Answer} answer */
-  _extend({ sent, validForMs, holds, error: queued }) {
+  _extend({ sent, validForMs }) {
     if (sent + validForMs <= this.deadline) return;
-    const { ttlMs } = this.terms;
-    [this.sent, this.misses, this.renewal, this.failure] = [sent, 0, undefined, undefined];
-    this.deadline = sent + validForMs;
-    this.pollOverdueAt = queued && holds.length === 0
-      ? now() + Math.min(ttlMs / 3, LONGEST_WAIT_MS) + this.attemptTimeout : -Infinity;
-    // G11: renew before the leader checkpoints this long lease (L5). A later renewal would have to
-    // cancel the checkpoint, which takes a disk write.
-    this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));
-    this.cell.wakeRenewerBy(this.renewAt);
+    [this.sent, this.deadline, this.renewAt] = [sent, sent + validForMs, sent + this.renewEveryMs];
+    [this.renewingSince, this.failure] = [Infinity, undefined];
+    this.cell.renewer.scanBy(this.renewAt); // restarts a timer that was set while timers were fake
   }
 
   /**

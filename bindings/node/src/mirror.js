@@ -2,10 +2,8 @@
 "use strict";
 
 const { Buffer } = require("node:buffer");
-const { sleep } = require("./abort.js");
 const { hasCode } = require("./errors.js");
-const { LONGEST_PAUSE_MS, checkPage } = require("./observer.js");
-const { pauseMs } = require("./pace.js");
+const { checkPage, pauseAfterFutile } = require("./observer.js");
 
 /**
  * @typedef {import("../index").KeyValue} KeyValue
@@ -112,7 +110,7 @@ class Mirror {
       } catch (error) {
         if (!isOutdated(error)) throw error;
       }
-      await sleep(pauseMs(restarts, LONGEST_PAUSE_MS), this._signals);
+      await pauseAfterFutile(restarts + 1, this._signals);
     }
   }
 
@@ -231,9 +229,8 @@ class Mirror {
     const { error, items = [], more, rulesVersion, [field]: revision = "" } =
       await this._read({ path, waitMs, check: checkPage(field, least) });
     if (error) throw error;
-    // A node of release 0.9.0 sends no version, and may serve some of the pages during an upgrade.
     this._rulesVersion = this._rulesVersion ?? rulesVersion;
-    if (rulesVersion && rulesVersion !== this._rulesVersion) throw new RulesChanged();
+    if (rulesVersion !== this._rulesVersion) throw new RulesChanged();
     return { items, more, revision: BigInt(revision) };
   }
 }

@@ -1,22 +1,22 @@
 // What the observers of elections and of keys share: their reads, and their iterator.
 "use strict";
 
-const { Scope } = require("./abort.js");
+const { Scope, sleep } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
 const { makeDisposable } = require("./dispose.js");
 const { DEFAULT_TTL_MS } = require("./options.js");
+const { jitter, pauseAfter } = require("./pace.js");
 
-/** The longest pause between polls that return early and empty, as if a proxy ignores waitMs. */
 const LONGEST_PAUSE_MS = 1000;
 
 /**
  * @typedef {import("./answer.js").Answer} Answer
  * @typedef {import("./race.js").Request} Request
- * @typedef {Pick<Request, "path" | "waitMs" | "check" | "isAboutKeys">} ReadFields
+ * @typedef {Pick<Request, "path" | "waitMs" | "check">} ReadFields
  */
 
 /**
- * Rejects a response without a page of items, such as a proxy's empty response.
+ * Rejects a response without a page of items.
  * @param {"revision" | "upto"} field
  * @param {bigint} [least] also rejects a page from before this revision
  * @returns {(answer: Answer) => Error | undefined}
@@ -30,6 +30,14 @@ const checkPage = (field, least = 0n) => ({ error, items, [field]: cursor = "" }
     ? new Error("the response is stale: it shows an earlier revision") : undefined;
 };
 
+/**
+ * Slows down futile reads, such as polls that return early and empty.
+ * @param {number} count how many there have been in a row
+ * @param {import("./abort.js").Parent[]} signals
+ */
+const pauseAfterFutile = (count, signals) =>
+  sleep(jitter(pauseAfter(count, LONGEST_PAUSE_MS)), signals);
+
 /** Sends an observer's reads, which retry until the cell responds or has been replaced. */
 class ObserverReads {
   /**
@@ -38,7 +46,7 @@ class ObserverReads {
    */
   constructor(cell, name) {
     this._cell = cell;
-    this._warn = () => cell.log.unanswered(name, OPEN_WITHIN_MS, cell.router.describeOutage());
+    this._warn = () => cell.log.unanswered(name, OPEN_WITHIN_MS, cell.outage.describe());
     this._hasConnected = false;
   }
 
@@ -50,10 +58,10 @@ class ObserverReads {
     // Before the first response, a TLS error suggests misconfiguration, and fails the read. Later
     // it may be due to a certificate rotation, so the read is retried.
     const request = {
-      ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: !this._hasConnected,
+      ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, givesUp: !this._hasConnected,
     };
     const warning = setTimeout(this._warn, OPEN_WITHIN_MS);
-    const answer = await this._cell.router.otherCells
+    const answer = await this._cell.otherCells
       .unlessReplaced(signals, false, (signal) => this._cell.read(request, signal))
       .finally(() => clearTimeout(warning));
     this._hasConnected = true;
@@ -92,4 +100,4 @@ function makeObserver(follow) {
   return observer;
 }
 
-module.exports = { LONGEST_PAUSE_MS, ObserverReads, checkPage, makeObserver };
+module.exports = { ObserverReads, checkPage, makeObserver, pauseAfterFutile };

@@ -3,10 +3,11 @@
 "use strict";
 
 const { scoped } = require("./abort.js");
-const { OtherCell, RestoredCell, isNodesOwn } = require("./answer.js");
-const { LONGEST_DELAY_MS } = require("./backoff.js");
+const { LONGEST_PAUSE_MS } = require("./address.js");
+const { BadAnswer, OtherCell, RestoredCell } = require("./answer.js");
 const { now } = require("./clock.js");
-const { unavailable } = require("./errors.js");
+const { HoldfastError, unavailable } = require("./errors.js");
+const { rejectionOf } = require("./refusal.js");
 
 const REPLACED_AFTER_MS = 30000;
 // A campaign that begins within this time after another one continues that one's count. Without
@@ -36,6 +37,10 @@ class Replaced extends Error {
 
 /** @param {unknown} error */
 const isReplaced = (error) => Object(error).cause instanceof Replaced;
+
+/** @param {Error} error */
+const isNodesOwn = (error) => error instanceof HoldfastError || !!rejectionOf(error) ||
+  (error instanceof BadAnswer && "code" in error);
 
 class OtherCells {
   constructor() {
@@ -82,8 +87,8 @@ class OtherCells {
       for (const call of this._calls) {
         if (!call.isCampaign || error instanceof RestoredCell) count(call, error);
       }
-    } else if (isNodesOwn(error)) { // the client's own cell still exists, but may have no leader
-      this.onOwnCell();
+    } else if (isNodesOwn(error)) {
+      this.onOwnCell(); // it still exists, but may have no leader
     }
   }
 
@@ -103,9 +108,9 @@ class OtherCells {
  */
 function count(call, response) {
   call.failsAt = Math.min(call.failsAt, now() + REPLACED_AFTER_MS);
-  // The timer starts only when the backoff may delay the next response beyond the limit. One stray
+  // The timer starts only when a pause may delay the next response beyond the limit. One stray
   // response at the start of an outage therefore doesn't fail the call.
-  if (call.timer || call.failsAt - now() > LONGEST_DELAY_MS) return;
+  if (call.timer || call.failsAt - now() > LONGEST_PAUSE_MS) return;
   call.timer = setTimeout(() => call.scope.abort(unavailable(new Replaced(response))),
     Math.max(call.failsAt - now(), 0));
 }

@@ -1,7 +1,11 @@
 // Records how each address has failed since the cell's last usable response, for messages.
 "use strict";
 
+const { OtherCell } = require("./answer.js");
+const { unavailable } = require("./errors.js");
 const { printable } = require("./message.js");
+
+const NO_RESPONSE = "no response";
 
 /**
  * @typedef {import("./endpoint.js").Endpoint} Endpoint
@@ -9,7 +13,7 @@ const { printable } = require("./message.js");
  *
  * @typedef {object} Failure
  * @property {string} error the latest error, or empty if the address has only been unresponsive
- * @property {boolean} isSilent an attempt has become overdue since that error
+ * @property {boolean} isSilent it has been unresponsive since that error
  */
 
 /**
@@ -21,7 +25,7 @@ const textOf = ({ message, code, name }) => message.trim() || code || name;
 /** @param {Failure} failure */
 function describeFailure({ error, isSilent }) {
   if (!isSilent) return error;
-  return error ? `no response (earlier: ${error})` : "no response";
+  return error && error !== NO_RESPONSE ? `${NO_RESPONSE} (earlier: ${error})` : NO_RESPONSE;
 }
 
 class Outage {
@@ -30,10 +34,25 @@ class Outage {
     this._endpoints = endpoints;
     /** @type {Map<Target, Failure>} */
     this._failures = new Map();
+    /** @type {Error | undefined} */
+    this.lastFailure = undefined;
   }
 
   clear() {
+    this.lastFailure = undefined;
     if (this._failures.size > 0) this._failures.clear();
+  }
+
+  /**
+   * Keeps an earlier error about another cell, which tells the user more than a later failure does.
+   * @param {Target} target
+   * @param {Error} error
+   */
+  noteFailure(target, error) {
+    if (error instanceof OtherCell || !(this.lastFailure instanceof OtherCell)) {
+      this.lastFailure = error;
+    }
+    this.noteError(target, error);
   }
 
   /**
@@ -52,15 +71,19 @@ class Outage {
   /**
    * Lists each endpoint's failure, after the cause unless that is one of them. The result is empty
    * if nothing has failed.
-   * @param {Error} [cause]
    */
-  describe(cause) {
+  describe(cause = this.lastFailure) {
     const parts = this._failures.size === 0
       ? [] : this._endpoints.flatMap((endpoint) => this._describeEndpoint(endpoint));
     if (cause && ![...this._failures.values()].some(({ error }) => error === textOf(cause))) {
       parts.unshift(textOf(cause));
     }
     return printable(parts.join("; "));
+  }
+
+  /** Returns an error with the code `unavailable`, whose message has each endpoint's failure. */
+  unavailable(cause = this.lastFailure) {
+    return unavailable(cause, this.describe(cause));
   }
 
   /** @param {Endpoint} endpoint */
@@ -79,7 +102,7 @@ class Outage {
   _note(target, failure) {
     const { endpoint } = target;
     for (const old of this._failures.keys()) {
-      if (old.endpoint === endpoint && !endpoint.targets().includes(old)) {
+      if (old.endpoint === endpoint && !endpoint.targets.includes(old)) {
         this._failures.delete(old);
       }
     }

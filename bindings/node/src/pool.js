@@ -14,15 +14,13 @@ const LONGEST_IDLE_MS = 30000;
 const LONGEST_SPARE_MS = 5000;
 // Time limit for withdrawing a cancelled acquire, which may have been granted in the meantime.
 const WITHDRAW_WITHIN_MS = 5000;
-// This long before close() gives up, it ends the retry delays, for a last attempt of each request.
-const LAST_CLOSES_FROM_MS = 1500;
 
 class Pool {
   /** @param {import("./cell.js").Cell} cell */
   constructor(cell) {
     this._cell = cell;
-    /** @type {Map<Changes, object | undefined>} all sessions, with their original TLS contexts */
-    this._open = new Map();
+    /** @type {Set<Changes>} all sessions */
+    this._open = new Set();
     /** @type {Map<Changes, ReturnType<typeof setTimeout>>} */
     this._idle = new Map();
     /** @type {Changes[]} idle sessions. The newest is reused, so that surplus ones time out. */
@@ -56,20 +54,20 @@ class Pool {
    * @param {import("./abort.js").Scope} signal
    */
   async _reuseOrOpen(terms, signal) {
-    const files = this._cell.credentials.current();
     for (let i = this._byAge.length - 1; i >= 0; i--) {
       const { ttlMs, minHoldMs } = this._byAge[i].lease.terms;
       if (ttlMs !== terms.ttlMs || minHoldMs !== terms.minHoldMs) continue;
       const [session] = this._byAge.splice(i, 1);
       clearTimeout(this._idle.get(session));
       this._idle.delete(session);
-      if (this._open.get(session) === files) return session;
+      const { files } = session.lease;
+      if (!files || files === this._cell.credentials.current()) return session;
       // The session may use an old certificate, and banning that would revoke the session.
       this.discard(session);
     }
-    const adopt = (/** @type {Lease} */ lease) => this._adopt(lease, files);
+    const adopt = (/** @type {Lease} */ lease) => this._adopt(lease);
     const session = new Changes(await Lease.open(this._cell, terms, signal, adopt));
-    this._open.set(session, files);
+    this._open.add(session);
     return session;
   }
 
@@ -136,13 +134,10 @@ class Pool {
 
   async close() {
     this._isClosed = true;
-    for (const session of this._open.keys()) this.discard(session);
+    for (const session of this._open) this.discard(session);
     const impatience = setTimeout(() => this._cell.close(), CLOSE_WITHIN_MS);
-    const lastCloses =
-      setTimeout(() => this._cell.router.delay.endAll(), CLOSE_WITHIN_MS - LAST_CLOSES_FROM_MS);
     while (this._deletions.size > 0) await Promise.all(this._deletions);
     clearTimeout(impatience);
-    clearTimeout(lastCloses);
     this._cell.close();
   }
 
@@ -150,12 +145,11 @@ class Pool {
    * Pools a lease that opened after its caller gave up. It first confirms that the lease belongs to
    * the client's own cell.
    * @param {Lease} lease
-   * @param {object | undefined} files
    */
-  _adopt(lease, files) {
+  _adopt(lease) {
     if (this._isClosed) return lease.closeUnused();
     const session = new Changes(lease);
-    this._open.set(session, files);
+    this._open.add(session);
     this._cell.inBackground(() => lease.confirmCell(lease.signal).then(
       () => this.keepIdle(session, LONGEST_SPARE_MS),
       () => {

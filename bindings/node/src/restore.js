@@ -2,20 +2,17 @@
 // own was restored. Their IDs look alike, but only a restore has a higher revision.
 "use strict";
 
-const { CopiedCell, RestoredCell } = require("./answer.js");
-const { now } = require("./clock.js");
-const { STATUS, WITHIN_MS, statusIn, twoCells } = require("./survey.js");
+const { CopiedCell, RestoredCell, objectIn } = require("./answer.js");
+const { twoCells } = require("./survey.js");
+
+const STATUS = { line: "GET /v1/status?stale=true", body: "", bytes: 0, waitMs: 0 };
 
 class RestoreCheck {
-  /** @param {import("./connections.js").Connections} connections */
-  constructor(connections) {
-    this._connections = connections;
+  constructor() {
     /** A revision of the client's own cell, or 0 if none is known. */
     this._ownRevision = 0n;
     /** The ID of the latest copy that has shown a higher revision, or empty. */
     this._id = "";
-    /** The earliest time for the next status request. */
-    this._nextAt = -Infinity;
   }
 
   /** @param {string} number a lease ID of the client's own cell: the revision that opened it */
@@ -31,32 +28,28 @@ class RestoreCheck {
   notOwnCell(own, other) {
     if (other !== this._id) return twoCells(own, other);
     return new RestoredCell(`the cell was restored: this client uses cell ${own}, but a node ` +
-      `belongs to cell ${other}, so restart the program or make a new client`, other);
+      `belongs to cell ${other}, so restart the program or make a new client`);
   }
 
   /**
-   * Asks the address for its revision, if it belongs to a copy that isn't known to be a restore.
-   * @param {import("./endpoint.js").Target} target
+   * Asks the stream's node for its revision, if it belongs to a copy that isn't known to be a
+   * restore. Without a usable status, the copy counts as an unrelated cell.
+   * @param {number} at
+   * @param {import("./stream.js").Stream} stream
    * @param {Error} error
    */
-  onFailure(target, error) {
-    if (!(error instanceof CopiedCell) || error instanceof RestoredCell) return;
-    if (!this._ownRevision || now() < this._nextAt) return;
-    this._nextAt = now() + WITHIN_MS;
-    // Without a usable status, the copy counts as an unrelated cell until a later request succeeds.
-    this._ask(target, error.id).catch(() => {});
-  }
-
-  /**
-   * @param {import("./endpoint.js").Target} target
-   * @param {string} id
-   */
-  async _ask(target, id) {
-    const { response, hangUp } = this._connections.send(target, STATUS);
-    const timer = setTimeout(hangUp, WITHIN_MS);
-    timer.unref();
-    const status = statusIn(await response.finally(() => clearTimeout(timer)));
-    if (status?.cell === id && BigInt(status.revision ?? 0) > this._ownRevision) this._id = id;
+  check(at, stream, error) {
+    const mayBeRestore = error instanceof CopiedCell && !(error instanceof RestoredCell);
+    if (!mayBeRestore || !this._ownRevision) return;
+    const { cell } = stream.state;
+    stream.send(at, STATUS, {
+      onLoss() {},
+      onResponse: (_attempt, _status, text) => {
+        const { revision } = objectIn(text);
+        const isNewer = /^\d+$/.test(revision) && BigInt(revision) > this._ownRevision;
+        if (isNewer && stream.state.cell === cell) this._id = cell;
+      },
+    });
   }
 }
 

@@ -48,21 +48,13 @@ class AsyncSemaphore {
    * @template T
    * @param {Scope} signal
    * @param {() => Promise<T>} work
-   * @param {number} [longestMs] after this time, the permit is released although the work continues
    */
-  async run(signal, work, longestMs) {
+  async run(signal, work) {
     await this.take(signal);
-    let hasTurn = true;
-    const end = () => {
-      if (hasTurn) this.give();
-      hasTurn = false;
-    };
-    const timer = longestMs ? setTimeout(end, longestMs) : undefined;
     try {
       return await work();
     } finally {
-      clearTimeout(timer);
-      end();
+      this.give();
     }
   }
 }

@@ -6,19 +6,17 @@ import pytest
 
 from cell_fixtures import cell_fixture
 from gateway import Gateway
-from node_test import fixture_run  # noqa: F401
+from node_test import HOOK, fixture_run  # noqa: F401
 
 cell = cell_fixture(nodes=1, scope="module")
-stray = cell_fixture(nodes=1, scope="module")
 
-# polled() resolves to the socket of the next long poll, once the poll has been sent.
-POLLED = """const http = require("node:http"), { once } = require("node:events");
-    const send = http.request;
+# polled() resolves to the ID of the next long poll, once the poll has been sent.
+POLLED = HOOK + """const cancelled = [];
     const polled = () => new Promise((resolve) => {
-      http.request = (options) => {
-        const request = send(options);
-        if (/events/.test(options.path)) request.on("finish", () => resolve(request.socket));
-        return request;
+      hook = ({ id, method, path }, send) => {
+        if (/events/.test(path)) resolve(id);
+        if (method === "CANCEL") cancelled.push(id);
+        send();
       };
     });"""
 
@@ -57,16 +55,16 @@ def test_wrong_arguments_are_rejected_by_name(run):
 @pytest.mark.parametrize("stop, outcome", [
     ("observer.return()", "done"), ("controller.abort({ code: 'mine' })", "mine"),
     ("client.close()", "closed")])
-def test_stopping_an_observer_closes_the_connection_of_a_pending_next(run, stop, outcome):
+def test_stopping_an_observer_cancels_the_poll_of_a_pending_next(run, stop, outcome):
     run(POLLED + """const client = connect(CELL), controller = new AbortController();
         const observer = client.observe("stopped", { signal: controller.signal });
         await observer.next();
         const polling = polled();
         const next = observer.next().then(({ done }) => done && "done", ({ code }) => code);
-        const socket = await polling;
+        const id = await polling;
         await %s;
         assert.equal(await next, "%s");
-        assert(socket.destroyed);
+        assert(cancelled.includes(id));
         assert.equal((await observer.next()).done, true);""" % (stop, outcome))
 
 
@@ -78,30 +76,6 @@ def test_an_observer_keeps_the_process_alive_only_while_it_is_awaited(run):
           if (leader) break;
           polled().then(() => setTimeout(() => client.campaign("alive", "a"), 200).unref());
         }""")
-
-
-def test_a_response_without_the_header_is_checked_by_the_status_of_its_address(
-        run, cell, stray, api, stack):
-    """The gateways strip the header. The client's own stops responding after the first state."""
-    api.open().hold({"name": "headless", "kind": "election"}, value="own")
-    own, other, spare = (stack.enter_context(Gateway(of.endpoints)) for of in (cell, stray, cell))
-    own.rule = lambda step, forward: None if step.startswith("events") else forward()
-    session = api.open()
-
-    def elect_then_forward(step, forward):
-        if step.startswith("events") and not session.holds():
-            session.hold({"name": "headless/2", "kind": "election"}, value="later")
-        return forward()
-    spare.rule = elect_then_forward
-    run("""const { OWN, OTHER, SPARE, PIN } = process.env;
-        assert.equal((await connect([OTHER, OWN, PIN]).leader("headless")).value, "own");
-        await assert.rejects(connect([OTHER, OWN]).leader("headless"), /two cells/);
-        await assert.rejects(connect([OTHER, OWN]).observe("headless").next(), /two cells/);
-        const observer = connect([OWN, OTHER, SPARE, PIN]).observe("headless/2");
-        assert.equal((await observer.next()).value, null);
-        assert.equal((await observer.next()).value.value, "later");""",
-        OWN=own.address, OTHER=other.address, SPARE=spare.address,
-        PIN="cell:" + cell.status()["cell"])
 
 
 def test_an_observer_of_an_empty_cell_finds_a_leader_whose_grant_was_compacted(run, api, stack):
@@ -121,27 +95,6 @@ def test_an_observer_of_an_empty_cell_finds_a_leader_whose_grant_was_compacted(r
     run("""const observer = connect(process.env.GATEWAY).observe("gap");
         assert.equal((await observer.next()).value, null);
         assert.equal((await observer.next()).value?.value, "unseen");""", GATEWAY=gateway.address)
-
-
-def test_an_observer_rejects_a_response_with_an_older_term(run, api, stack):
-    """Without the header, a restored copy of the cell could have sent it."""
-    gateway = stack.enter_context(Gateway(api.address))
-    api.open().hold({"name": "older", "kind": "election"}, value="own")
-    terms = [("2", "first"), ("1", "stale"), ("3", "next")]
-
-    def rule(step, forward):
-        if step.startswith("events"):
-            return 200, json.dumps({"upto": "1", "items": [{}], "more": False}).encode()
-        status, body = forward()
-        if not step.startswith("lock"):
-            return status, body
-        lock = json.loads(body)
-        lock["holders"][0]["token"], lock["value"] = terms.pop(0) if len(terms) > 1 else terms[0]
-        return status, json.dumps(lock).encode()
-    gateway.rule = rule
-    run("""const observer = connect(process.env.GATEWAY).observe("older");
-        assert.equal((await observer.next()).value.value, "first");
-        assert.equal((await observer.next()).value.value, "next");""", GATEWAY=gateway.address)
 
 
 def test_lead_keeps_the_process_alive_only_until_it_settles(run):

@@ -3,23 +3,20 @@
 import pytest
 
 from cell_fixtures import cell_fixture
-from node_test import fixture_run  # noqa: F401
+from node_test import HOOK, fixture_run  # noqa: F401
 
 cell = cell_fixture(nodes=1, scope="module")
 
-# `paths` lists the requests. Each is sent only when `hook(path, proceed, request)` calls proceed().
-PRELUDE = """const { keys, publish, register } = require("holdfast"), http = require("node:http");
+# `paths` lists the requests, until a test replaces the hook.
+PRELUDE = HOOK + """const { keys, publish, register } = require("holdfast");
     const sleep = require("node:timers/promises").setTimeout, { once } = require("node:events");
     const warnings = [], logger = (line) => warnings.push(line);
     const client = connect({ endpoints: CELL, logger }), store = keys(client);
     const names = (all) => all.map(({ key }) => key);
-    const send = http.request, paths = [];
-    let hook = (path, proceed) => proceed();
-    http.request = (options) => {
-      const request = send(options), { end } = request;
-      paths.push(options.path);
-      request.end = (body) => hook(options.path, () => end.call(request, body), request);
-      return request;
+    const paths = [];
+    hook = ({ path }, send) => {
+      if (path) paths.push(path);
+      send();
     };"""
 # A proxy whose link carries 250 bytes per millisecond in each direction, for all its connections.
 SLOW_LINK = """const net = require("node:net"), [host, port] = CELL.split(":");
@@ -176,18 +173,22 @@ def test_a_change_costs_an_observer_one_poll_and_no_new_copy_of_the_other_keys(c
 @pytest.mark.parametrize("stop, outcome", [
     ("observer.return()", "done"), ("controller.abort({ code: 'mine' })", "mine"),
     ("client.close()", "closed")])
-def test_stopping_an_observer_closes_the_connection_of_a_pending_next(check, stop, outcome):
+def test_stopping_an_observer_cancels_the_poll_of_a_pending_next(check, stop, outcome):
     check("""const controller = new AbortController();
         const observer = store.observe("stopped/", { signal: controller.signal });
         await observer.next();
-        const polling = new Promise((resolve) => {
-          hook = (path, proceed, request) => proceed().on("finish", () => resolve(request.socket));
+        const cancelled = [], polling = new Promise((resolve) => {
+          hook = ({ id, method, path }, send) => {
+            if (/events/.test(path)) resolve(id);
+            if (method === "CANCEL") cancelled.push(id);
+            send();
+          };
         });
         const next = observer.next().then(({ done }) => done && "done", ({ code }) => code);
-        const socket = await polling;
+        const id = await polling;
         await %s;
         assert.equal(await next, "%s");
-        assert(socket.destroyed && (await observer.next()).done);""" % (stop, outcome))
+        assert(cancelled.includes(id) && (await observer.next()).done);""" % (stop, outcome))
 
 
 def test_only_a_pending_call_keeps_the_process_alive(check):
@@ -202,8 +203,8 @@ def test_only_a_pending_call_keeps_the_process_alive(check):
 
 def test_a_release_rejects_pending_writes_with_the_signals_reason_and_sends_no_more(check):
     check("""const grant = await client.lock("pending");
-        const sent = new Promise((resolve) => {
-          hook = (path, proceed) => (path.endsWith("/txn") ? resolve() : proceed());
+        const usual = hook, sent = new Promise((resolve) => {
+          hook = (message, send) => usual(message, message.path.endsWith("/txn") ? resolve : send);
         });
         const write = () => keys(grant).put("pending", "").catch((error) => error);
         const writes = Array.from({ length: 20 }, write);
@@ -222,11 +223,11 @@ def test_only_a_publish_that_may_have_taken_effect_makes_later_puts_ephemeral(ch
     """The node rejects the first publish, whose body the hook has emptied."""
     check("""const grant = await client.lock("doubtful"), stop = new AbortController();
         const usual = hook, onTxn = (act) => {
-          hook = (path, proceed, request) => (path.endsWith("/txn") ? act(request) : proceed());
+          hook = ({ path }, send) => (path.endsWith("/txn") ? act(send) : send());
         };
-        onTxn((request) => http.ClientRequest.prototype.end.call(request, "{}"));
+        onTxn((send) => send("{}"));
         await assert.rejects(publish(grant, "doubtful/rejected", ""), { code: "invalidArgument" });
-        onTxn(() => stop.abort());
+        onTxn(() => setImmediate(() => stop.abort()));
         await assert.rejects(publish(grant, "doubtful/abandoned", "", { signal: stop.signal }));
         hook = usual;
         await keys(grant).commit({ put: { "doubtful/rejected": "", "doubtful/abandoned": "" } });
@@ -246,9 +247,9 @@ def test_register_reports_a_wrong_argument_before_it_campaigns(check):
 
 def test_a_shutdown_while_register_publishes_starts_no_work(check):
     check("""const stop = new AbortController();
-        hook = (path, proceed) => {
-          proceed();
-          if (path.endsWith("/txn")) stop.abort();
+        hook = ({ path }, send) => {
+          send();
+          if (path.endsWith("/txn")) queueMicrotask(() => stop.abort());
         };
         await register(client, "shutdown", "", { signal: stop.signal }, assert.fail);
         assert.equal(await store.get("shutdown"), null);
@@ -256,7 +257,7 @@ def test_a_shutdown_while_register_publishes_starts_no_work(check):
 
 
 def test_a_large_transaction_and_its_listing_cross_a_link_of_2_mbit_per_second(check):
-    """Overlapping attempts would share the link, and the node waits only 10 s for a request."""
+    """Overlapping attempts would share the link."""
     check(SLOW_LINK + """
         const put = Object.fromEntries(
           Array.from({ length: 8 }, (_, n) => [`slow/${n}`, Buffer.alloc(65000, 255)]));
@@ -276,7 +277,7 @@ LEAD_ONCE = """const { lead } = require("holdfast");
 
 def test_a_timeout_behind_an_earlier_write_is_an_outage_for_lead(check):
     check(LEAD_ONCE + """
-        hook = (path, proceed) => path.endsWith("/txn") || proceed();
+        hook = ({ path }, send) => path.endsWith("/txn") || send();
         assert(await runsAgain("queued", (grant) => {
           keys(grant).put("queued/first", "").catch(() => {});
           return keys(grant).put("queued/second", "", { signal: AbortSignal.timeout(50) });

@@ -1,6 +1,7 @@
 """What only the Node package has: two kinds of modules, untyped arguments, and one event loop."""
 
 import json
+import socket
 
 import pytest
 
@@ -10,6 +11,16 @@ from secured import Ca
 
 PRELUDE = 'const assert = require("node:assert/strict"), { connect } = require("holdfast");'
 WATCHDOG = 'setTimeout(() => assert.fail("still running after 90 s"), 90000).unref();'
+# Each message that a client sends goes to `hook(message, send)` instead. A message has the
+# fields id, method, path and body. send() takes another body.
+HOOK = """let hook = (message, send) => send();
+    const { WebSocket } = require(require.resolve("holdfast").replace("index.js", "websocket.js"));
+    const { send: sendText } = WebSocket.prototype;
+    WebSocket.prototype.send = function (text) {
+      const [line, body] = text.split("\\n"), [id, method, path = ""] = line.split(" ");
+      const send = (other = body) => sendText.call(this, `${line}\\n${other}`);
+      hook({ id, method, path, body }, send);
+    };"""
 
 
 @pytest.fixture(name="run")
@@ -91,20 +102,6 @@ def test_a_grants_signal_is_the_same_whenever_it_is_first_read(run):
           assert(!grant.held && grant.signal.aborted && grant.signal === grant.signal);
           assert.equal(grant.signal.reason.code, grant === lost ? "leaseLost" : "released");
         }""")
-
-
-def test_a_burst_of_handshakes_is_spread_over_turns_of_the_loop(run):
-    """In one turn they would delay the renewals, in a process that is short of CPU time."""
-    run("""const tls = require("node:tls"), dial = tls.connect;
-        let dials = 0;
-        tls.connect = (...given) => { dials += 1; return dial(...given); };
-        const client = connect("https://" + CELL.split(",")[0]);
-        for (let n = 0; n < 50; n++) client.lock("burst").catch(() => {});
-        for (let turn = 1; dials < 50; turn++) {
-          await new Promise(setImmediate);
-          assert(dials <= 4 * turn && turn < 100);
-        }
-        await client.close();""")
 
 
 def test_a_loop_may_be_blocked_as_long_as_the_readme_says(run):
@@ -229,15 +226,13 @@ def test_the_types_compile_with_and_without_the_disposal_symbol(commands, use):
 
 
 def test_background_work_runs_in_the_context_of_connect_and_retains_no_other(run):
-    """An idle connection refers to its last request, so a later request reuses them all."""
-    run("""const http = require("node:http"), send = http.request, seen = new Set();
+    run(HOOK + """const seen = new Set();
         const storage = new (require("node:async_hooks").AsyncLocalStorage)();
         const sleep = require("node:timers/promises").setTimeout;
         const who = () => storage.getStore().who;
-        http.request = (options) => {
-          const step = options.method === "DELETE" ? "close" : /\\w+(?=$|\\?)/.exec(options.path);
-          seen.add(`${step} ${who()}`);
-          return send(options);
+        hook = ({ method, path }, send) => {
+          seen.add(`${method === "DELETE" ? "close" : /\\w+(?=$|\\?)/.exec(path)} ${who()}`);
+          send();
         };
         const client = storage.run({ who: "client" },
           () => connect({ endpoints: CELL, logger() {} }));
@@ -258,122 +253,56 @@ def test_background_work_runs_in_the_context_of_connect_and_retains_no_other(run
           assert.equal(who(), "request");
         });
         const contextsOf = (step) => [...seen].filter((each) => each.startsWith(step + " "));
-        assert.deepEqual(["renew", "status", "close", "acquire", "release"].flatMap(contextsOf), [
-          "renew client", "status client", "close client", "acquire request", "release request"]);
+        assert.deepEqual(["renew", "close"].flatMap(contextsOf), ["renew client", "close client"]);
         require("node:v8").setFlagsFromString("--expose-gc");
         const gc = require("node:vm").runInNewContext("gc");
         for (let round = 0; first.deref(); round++) {
           assert(round < 10, "the first request's context is retained");
-          await request({ who: "later" }, () =>
-            Promise.all(Array.from({ length: 8 }, () => client.describe("context"))));
           await sleep(10);
           gc();
         }""")
 
 
-@pytest.mark.parametrize("starved", ["/v1/sessions", "/release"])
-def test_polling_waiters_yield_their_descriptors_to_other_requests(run, starved):
-    """Here the polls of the younger waiters leave no descriptor, until they have paused for longer
-    than their usual interval."""
-    run("""const http = require("node:http"), send = http.request;
-        const sleep = require("node:timers/promises").setTimeout;
-        const client = connect({ endpoints: CELL, logger() {} }), ttlMs = 600000;
-        const queue = async (count, reason, total) => {
-          const waiters = Array.from({ length: count },
-            () => client.withLock("short", { ttlMs, reason, shared: true }, () => {}));
-          while ((await client.describe("short")).waiters < total) await sleep(20);
-          return waiters;
+def test_a_change_without_json_fails_alone(run):
+    run("""const client = connect(CELL);
+        await Promise.all([client.lock("json/1"), client.lock("json/2"),
+          assert.rejects(client.lock("json/3", { reason: 1n }), TypeError)]);""")
+
+
+def test_the_requests_of_one_turn_share_a_write(run):
+    run("""const client = connect(CELL), { prototype } = require("node:net").Socket;
+        const grants = await Promise.all(
+          Array.from({ length: 20 }, (_, n) => client.lock(`turn/${n}`, { ttlMs: 600000 })));
+        const { write } = prototype, writes = [];
+        prototype.write = function (bytes) {
+          if (bytes.length > 100) writes.push(bytes.length); // not a ping
+          return write.call(this, bytes);
         };
-        const holder = await client.lock("short", { ttlMs });
-        const waiters = [...await queue(8, "older", 8), ...await queue(8, "younger", 16)];
-        let polledAt = performance.now();
-        http.request = (options) => {
-          const request = send(options), { end } = request;
-          if (options.path.endsWith(process.env.STARVED) && performance.now() < polledAt + 1500) {
-            request.destroy(Object.assign(new Error("no descriptor"), { code: "EMFILE" }));
-          }
-          request.end = (body) => {
-            if (/younger/.test(body)) polledAt = performance.now();
-            return end.call(request, body);
-          };
-          return request;
-        };
-        await (await client.lock("short/other", { ttlMs })).release();
-        http.request = send;
-        await holder.release();
-        await Promise.all(waiters);""", STARVED=starved)
+        await Promise.all(grants.map((grant) => grant.release()));
+        assert.equal(writes.length, 1);""")
 
 
-def test_waiters_learn_of_their_grants_while_another_request_stays_starved(run) -> None:
-    run("""const http = require("node:http"), send = http.request;
-        const sleep = require("node:timers/promises").setTimeout;
-        const client = connect({ endpoints: CELL, logger() {} }), ttlMs = 600000;
-        const holder = await client.lock("granted", { ttlMs });
-        const waiters = Array.from({ length: 16 },
-          () => client.lock("granted", { ttlMs, shared: true }));
-        while ((await client.describe("granted")).waiters < 16) await sleep(20);
-        http.request = (options) => {
-          const request = send(options);
-          if (options.path === "/v1/sessions") {
-            request.destroy(Object.assign(new Error("no descriptor"), { code: "EMFILE" }));
-          }
-          return request;
-        };
-        const starved = client.lock("granted/other", { ttlMs }); // it rejects after 30 s
-        await sleep(2000); // the younger waiters lose their long polls
-        await holder.release();
-        const grants = await Promise.race([Promise.all(waiters), starved]);
-        http.request = send;
-        await Promise.all([...grants, await starved].map((grant) => grant.release()));""")
+def test_a_request_that_its_caller_has_left_lets_the_process_exit(run):
+    """The opening is never written, so it gets no response, and is not cancelled."""
+    run(HOOK + """const controller = new AbortController();
+        hook = ({ method }, send) => (method === "POST" ? setImmediate(() => controller.abort())
+          : send());
+        await assert.rejects(connect(CELL).lock("left", { signal: controller.signal }));""")
 
 
-def test_a_batch_runs_in_the_context_of_connect_and_its_changes_retry_in_their_own(run):
-    """The batch fails. One caller's change has no JSON, which must not affect the others."""
-    run("""const http = require("node:http"), send = http.request, seen = new Set();
-        const storage = new (require("node:async_hooks").AsyncLocalStorage)();
-        const client = storage.run("client", () => connect({ endpoints: CELL, logger() {} }));
-        const names = Array.from({ length: 12 }, (_, n) => `batched/${n}`), ttlMs = 600000;
-        const lock = (name, reason) =>
-          storage.run(name, () => client.lock(name, { ttlMs, reason }));
-        for (const grant of await Promise.all(names.map((name) => lock(name)))) {
-          await grant.release();
-        }
-        http.request = (options) => {
-          const request = send(options), { end } = request, context = storage.getStore();
-          if (options.path === "/v1/batch") {
-            seen.add(`batch ${context}`);
-            request.destroy(new Error("lost"));
-          }
-          request.end = (body) => {
-            if (/acquire$/.test(options.path)) seen.add(JSON.parse(body).locks[0].name === context);
-            return end.call(request, body);
-          };
-          return request;
-        };
-        await Promise.all(names.map((name, n) =>
-          (n === 8 ? assert.rejects(lock(name, 1n), TypeError) : lock(name))));
-        assert.deepEqual(seen, new Set([true, "batch client"]));""")
+def test_a_call_keeps_the_process_alive_between_dials(run):
+    """The signal's timer doesn't."""
+    run("""const observer = connect().observe("a", { signal: AbortSignal.timeout(500) });
+        await assert.rejects(observer.next(), { name: "TimeoutError" });""")
 
 
-def test_a_batch_that_all_callers_have_left_lets_the_process_exit(run):
-    """The batch is never written, so it gets no response."""
-    run("""const http = require("node:http"), send = http.request;
-        const client = connect(CELL), controller = new AbortController();
-        const names = Array.from({ length: 8 }, (_, n) => `left/${n}`), ttlMs = 600000;
-        for (const grant of await Promise.all(names.map((name) => client.lock(name, { ttlMs })))) {
-          await grant.release();
-        }
-        let batch;
-        http.request = (options) => {
-          const request = send(options);
-          if (options.path !== "/v1/batch") return request;
-          request.end = () => setImmediate(() => controller.abort());
-          return batch = request;
-        };
-        const { signal } = controller;
-        await Promise.allSettled(names.map((name) => client.lock(name, { ttlMs, signal })));
-        assert(batch);
-        process.on("exit", () => { if (batch.destroyed) process.exitCode = 1; });""")
+def test_an_address_that_drops_packets_lets_the_process_exit(run, stack):
+    """A listener with a full backlog drops them. A pending connect ignores unref()."""
+    listener = stack.enter_context(socket.create_server((own_address(), 0), backlog=0))
+    stack.enter_context(socket.create_connection(listener.getsockname()))
+    run("""await connect([CELL, process.env.FULL]).lock("dropped packets");
+        setTimeout(() => assert.fail("the process is still alive"), 20000).unref();""",
+        FULL="%s:%d" % listener.getsockname())
 
 
 def test_with_lock_keeps_the_process_alive_only_until_it_settles(run):
@@ -426,39 +355,3 @@ def test_a_signal_without_a_reason_cancels_with_an_abort_error(run):
     """The polyfills for older versions of Node have such signals."""
     run("""const signal = Object.assign(new EventTarget(), { aborted: true });
         await assert.rejects(connect(CELL).lock("a", { signal }), { name: "AbortError" });""")
-
-
-P384_FIRST = """nodejs_conf = init
-[init]
-ssl_conf = ssl
-[ssl]
-system_default = defaults
-[defaults]
-Groups = P-384:P-256:X25519
-"""
-
-
-@pytest.mark.parametrize("config", ["{ caCert: CA }", "{}"], ids=["TLS files", "no TLS files"])
-def test_x25519_is_offered_first(run, tmp_path, config):
-    (tmp_path / "openssl.cnf").write_text(P384_FIRST)
-    run(f"""const server = require("node:net").createServer().listen(0, "{own_address()}");
-        const {{ once }} = require("node:events");
-        await once(server, "listening");
-        const endpoints = `https://{own_address()}:${{server.address().port}}`;
-        connect({{ ...{config}, endpoints }}).describe("a");
-        const [hello] = await once((await once(server, "connection"))[0], "data");
-        assert.match(hello.toString("hex"), /003300260024001d0020/); // the only key share
-        process.exit(0);""", CA=str(Ca(tmp_path).file), OPENSSL_CONF=str(tmp_path / "openssl.cnf"))
-
-
-@pytest.mark.parametrize("group", ["P-256", "P-384", "P-521"])
-def test_a_proxy_without_x25519_is_reached(run, tmp_path, group):
-    files = Ca(tmp_path).node()
-    run(f"""const [cert, key] = [process.env.CERT, process.env.KEY]
-          .map((path) => require("node:fs").readFileSync(path));
-        const server = require("node:https").createServer({{ cert, key, ecdhCurve: "{group}" }},
-          (request, response) => response.end('{{"name":"a"}}')).listen(0, "{own_address()}");
-        await require("node:events").once(server, "listening");
-        const endpoints = `{own_address()}:${{server.address().port}}`;
-        await connect({{ caCert: CA, endpoints }}).describe("a");
-        process.exit(0);""", CA=str(tmp_path / "ca.crt"), CERT=str(files.cert), KEY=str(files.key))
