@@ -11,8 +11,7 @@ from cell import ROOT
 
 DRIVERS = ROOT / "tests/ecosystem/packages/drivers"
 MAVEN_REPO = pathlib.Path("/usr/share/maven-repo")
-# With -trimpath, all copies of the Go package share one entry in the build cache.
-OFFLINE = {"GOPROXY": "off", "GOFLAGS": "-buildvcs=false -trimpath", "CGO_ENABLED": "0",
+OFFLINE = {"GOPROXY": "off", "GOFLAGS": "-buildvcs=false", "CGO_ENABLED": "0",
            "npm_config_offline": "true", "npm_config_audit": "false", "npm_config_fund": "false",
            "npm_config_update_notifier": "false",
            "NODE_PATH": "/usr/share/nodejs"}  # only Debian's own Node finds Debian's modules
