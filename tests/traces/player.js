@@ -29,7 +29,7 @@ timers.setTimeout = global.setTimeout = (ring, ms) => {
   return alarm;
 };
 global.setInterval = global.clearInterval = () => {}; // they only keep the process alive
-global.clearTimeout = (alarm) => {
+timers.clearTimeout = global.clearTimeout = (alarm) => {
   alarms = alarms.filter((each) => each !== alarm);
 };
 

@@ -1,7 +1,7 @@
 // A timer that several deadlines share. It doesn't keep the process alive.
 "use strict";
 
-const { setTimeout: setTimeoutOfLoading } = require("node:timers");
+const { clearTimeout: clearOfLoading, setTimeout: setOfLoading } = require("node:timers");
 const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 
@@ -12,27 +12,33 @@ class Alarm {
     this._inBackground = captureContext();
     this._at = Infinity;
     this._setTimeout = setTimeout;
-    this._wake = () => {};
+    /** @type {(() => void)[]} */
+    this._cancellers = [];
   }
 
   /** @param {number} time is ignored if the alarm will ring earlier */
   ringBy(time) {
-    if (time >= this._at && this._setTimeout === setTimeout) return;
-    [this._at, this._setTimeout] = [Math.min(time, this._at), setTimeout];
-    const wake = this._wake = () => {
-      if (this._wake !== wake) return;
+    const at = Math.min(time, this._at);
+    if (at === Infinity || (at === this._at && this._setTimeout === setTimeout)) return;
+    this.stop();
+    [this._at, this._setTimeout] = [at, setTimeout];
+    const wake = () => {
       this.stop();
       this._ring();
     };
     // Use both the current setTimeout and the one from when this module was loaded, because an
     // application's test may have replaced either with a fake that never fires.
-    for (const set of new Set([setTimeout, setTimeoutOfLoading])) {
-      this._inBackground(() => set(wake, Math.max(this._at - now(), 0)).unref());
+    const kinds = new Map([[setTimeout, clearTimeout], [setOfLoading, clearOfLoading]]);
+    for (const [set, clear] of kinds) {
+      const timer = this._inBackground(() => set(wake, Math.max(at - now(), 0)));
+      timer.unref();
+      this._cancellers.push(() => clear(timer));
     }
   }
 
   stop() {
-    [this._at, this._wake] = [Infinity, () => {}];
+    this._at = Infinity;
+    for (const cancel of this._cancellers.splice(0)) cancel();
   }
 }
 

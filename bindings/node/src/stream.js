@@ -141,7 +141,12 @@ class Stream {
     if (this._pingedAt === undefined) {
       const latenessMs = Math.min(this.heardAt - expectedAt, MAX_PATIENCES * set.patienceMs);
       const lateAt = Math.max(expectedAt, this.heardAt) + Math.max(allowanceMs, latenessMs);
-      if (set.isDue(at, Math.min(lateAt, this._sentAt + PING_IDLE_AFTER_MS))) this.ping(at);
+      if (!set.isDue(at, Math.min(lateAt, this._sentAt + PING_IDLE_AFTER_MS))) return;
+      this.ping(at);
+      if (at > expectedAt) { // errors name this node, even if it responds to pings
+        set.explainAddresses(at);
+        set.cell.outage.noteSilence(this.address.target);
+      }
     } else if (this.health !== Health.SILENT && set.isDue(at, this._pingedAt + allowanceMs)) {
       this.health = Health.SILENT;
       for (const other of set.streams) other.ping(at); // a firewall may have dropped them all

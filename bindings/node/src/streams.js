@@ -10,7 +10,8 @@ const { keepAlive } = require("./keep_alive.js");
 const { Health } = require("./stream.js");
 
 const IDLE_TIMEOUT_MS = 60000; // a set closes its streams this long after its last request
-const REVIEW_EVERY_MS = 1000; // to notice new TLS files, and to repeat DNS lookups
+// A needy set looks for new TLS files and addresses this often. Otherwise its requests do.
+const REVIEW_EVERY_MS = 1000;
 
 /**
  * @typedef {import("./race.js").Race} Race
@@ -74,7 +75,6 @@ class Streams {
         (this._races.size === 0 && this.isDue(at, this._usedAt + IDLE_TIMEOUT_MS))) {
       return this._shutDown();
     }
-    this.reviewBy(at + REVIEW_EVERY_MS);
     this.files = cell.credentials.current();
     this._updateAddresses(at);
     if (cell.survey?.set === this) cell.survey.review(at);
@@ -86,7 +86,10 @@ class Streams {
     this._retireStreams(at);
     const needs = this._demand();
     for (const address of this.addresses) address.reviewDials(at, needs);
-    if (needs.isNeedy) this.explainAddresses(at);
+    if (needs.isNeedy) {
+      this.explainAddresses(at);
+      this.reviewBy(at + REVIEW_EVERY_MS);
+    }
     for (const race of this._races) race.dispatch(at);
   }
 

@@ -13,7 +13,7 @@ circular.self = circular;
 const fail = () => { throw new Error("from the argument"); };
 const VALUES = [
   42n, [42n], circular, { toJSON: fail }, { toString: fail }, Object.create(null), Symbol("odd"),
-  undefined, null, NaN, -1, 1.5, true, "", "\0\ud800", () => {}, new AbortController(),
+  undefined, null, NaN, -1, 60000.5, true, "", "\0\ud800", () => {}, new AbortController(),
 ];
 
 const client = connect({ logger() {} });
@@ -101,7 +101,7 @@ async function main() {
   const session = await Session.open([ENDPOINTS], 600000);
   const held = await client.lock("odd/held", { ttlMs: 600000 });
   for (const value of VALUES) {
-    // Alone, a change is sent at once. Among many others, it joins a batch.
+    // First alone, and then among many other calls, with which it shares a write.
     for (const call of callsWith(value, session, held)) await attempt(call).catch(() => {});
     await Promise.allSettled(callsWith(value, session, held).map(attempt));
   }
