@@ -17,7 +17,6 @@
 // only while the grant is held. [Client.Register] keeps a key for as long as a function runs.
 //
 // Internally, a Client uses a separate [Session] for each grant. A Session has one lease, which
-// tracks the deadline. One renewer renews all leases, in batches and on its own connections. Every
-// other request runs as a "race" of overlapping attempts, in which the first response wins. The
-// cell type chooses each attempt's address, and a connection pool sends it.
+// tracks the deadline, and one renewer renews all leases. Every request runs as a "race" on a set
+// of streams, which keeps a WebSocket to each address, and decides when to ping and when to dial.
 package holdfast

@@ -172,8 +172,8 @@ func (s *stream) checkTimes(at time.Duration) {
 	if s.isDial() {
 		return
 	}
-	pingAt := s.sentAt + pingIdleAfter
-	if expectedAt := s.firstExpectedAt(); expectedAt != 0 {
+	pingAt, expectedAt := s.sentAt+pingIdleAfter, s.firstExpectedAt()
+	if expectedAt != 0 {
 		interval := longer(s.allowance(), shorter(s.heardAt-expectedAt, maxPatiences*set.patience))
 		pingAt = shorter(pingAt, longer(expectedAt, s.heardAt)+interval)
 		// In the second set, a response may be late only because it is large.
@@ -184,6 +184,10 @@ func (s *stream) checkTimes(at time.Duration) {
 	}
 	if s.pingedAt == 0 && set.isDue(at, pingAt) {
 		s.ping(at)
+		if expectedAt != 0 && at > expectedAt { // errors name this node, even if it responds to pings
+			set.explainAddresses(at)
+			set.cell.noteAddress(s.address.target, nil)
+		}
 	} else if s.pingedAt != 0 && s.health != silent && set.isDue(at, s.pingedAt+s.allowance()) {
 		s.health = silent
 		for _, other := range set.streams { // a firewall may have dropped all connections

@@ -9,7 +9,8 @@ import (
 
 const (
 	idleTimeout = time.Minute // a set closes its streams this long after its last request
-	reviewEvery = time.Second // to notice new TLS files, and to repeat DNS lookups
+	// A needy set looks for new TLS files and addresses this often. Otherwise its requests do.
+	reviewEvery = time.Second
 )
 
 // streams is a set of streams to all addresses, so that neither a retry nor a failover needs a
@@ -66,7 +67,6 @@ func (set *streams) review(at time.Duration) {
 		set.shutDown()
 		return
 	}
-	set.reviewBy(at + reviewEvery)
 	set.files = set.cell.credentials.current()
 	set.updateAddresses(at)
 	set.reviewSurvey(at)
@@ -84,6 +84,7 @@ func (set *streams) review(at time.Duration) {
 	}
 	if needs.isNeedy {
 		set.explainAddresses(at)
+		set.reviewBy(at + reviewEvery)
 	}
 	for each := set.races.Front(); each != nil; each = each.Next() {
 		each.Value.(*race).dispatch(at)

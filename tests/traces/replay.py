@@ -312,7 +312,8 @@ class Replay:
             node = node_at(report["host"])
             self._counts[node] += 1
             name = f"{node}{self._counts[node]}"
-            self._streams[name] = Stream(report["stream"], name, {**self._first_state, "node": node})
+            state = {**self._first_state, "node": node}
+            self._streams[name] = Stream(report["stream"], name, state)
             return f"dial {name}"
         if "stream" not in report:
             return " ".join(report[key] for key in ("action", "name", "result") if key in report)

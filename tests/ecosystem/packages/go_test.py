@@ -4,7 +4,6 @@ import shutil
 
 import installed
 import pages
-from cell import Cell
 
 IMPORTS = 'package readme\nimport ("context"; "log"; "holdfast")\n'
 
@@ -15,33 +14,18 @@ def test_a_config_that_offers_http2_works_behind_a_proxy_that_speaks_it(commands
     installed.run("go", "run", "offers_http2.go", cell.nodes[1].address, cwd=folder)
 
 
-def test_the_cases_that_are_written_in_go_pass(commands, cell):
+def test_the_cases_that_are_written_in_go_pass_under_the_race_detector(commands, cell):
     folder = commands("go")[0][0].parent
-    shutil.copy(installed.DRIVERS / "go_client_test.go", folder)
-    with Cell(nodes=1) as unrelated:
-        unrelated.wait_leader(timeout=60)
-        installed.run("go", "test", "-vet=off", "-parallel=8", "go_client_test.go", cwd=folder,
-                      NODE=cell.nodes[1].address, UNRELATED_NODE=unrelated.endpoints)
-
-
-def test_keys_pass_their_cases_in_go_under_the_race_detector(commands, cell):
-    folder = commands("go")[0][0].parent
-    files = [shutil.copy(installed.DRIVERS / name, folder)
-             for name in ("go_client_test.go", "go_keys_test.go")]
-    said = installed.run("go", "test", "-v", "-race", "-vet=off", "-parallel=4", "-run=^TestKeys",
-                         *files, cwd=folder, NODE=cell.nodes[1].address, CGO_ENABLED="1")
+    files = [shutil.copy(installed.DRIVERS / f"go_{name}_test.go", folder)
+             for name in ("client", "keys", "proxy")]
+    said = installed.run("go", "test", "-v", "-race", "-vet=off", "-parallel=4", *files, cwd=folder,
+                         NODE=cell.nodes[1].address, CGO_ENABLED="1")
     assert "--- PASS: TestKeys" in said, said
 
 
 def test_an_observer_or_a_campaign_gives_up_only_if_other_cells_keep_responding(tmp_path):
     package = installed.copy_package("go", tmp_path)
     shutil.copy(installed.DRIVERS / "go_other_cells_test.go", package)
-    assert "--- PASS: Test" in installed.run("go", "test", "-v", "-vet=off", cwd=package)
-
-
-def test_the_batcher_waits_for_callers_but_not_for_ever(tmp_path):
-    package = installed.copy_package("go", tmp_path)
-    shutil.copy(installed.DRIVERS / "go_batcher_test.go", package)
     assert "--- PASS: Test" in installed.run("go", "test", "-v", "-vet=off", cwd=package)
 
 

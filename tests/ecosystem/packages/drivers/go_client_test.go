@@ -1,23 +1,18 @@
 // The Go client's own idioms: contexts, callbacks and error types. go_test.py runs these tests with
-// the address of a node in NODE, and that of an unrelated cell's node in UNRELATED_NODE.
+// the address of a node in NODE.
 package holdfast_test
 
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -25,12 +20,9 @@ import (
 	"holdfast"
 )
 
-const (
-	cellHeader = "Holdfast-Cell"
-	otherCell  = "0123456789abcdef"
-)
+const otherCell = "0123456789abcdef"
 
-var node, unrelatedNode = os.Getenv("NODE"), os.Getenv("UNRELATED_NODE")
+var node = os.Getenv("NODE")
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -59,36 +51,6 @@ func codeOf(err error) string {
 		return refusal.Code
 	}
 	return ""
-}
-
-func proxy(t *testing.T, handle http.HandlerFunc) string {
-	server := httptest.NewServer(handle)
-	t.Cleanup(server.Close)
-	return server.URL
-}
-
-// forward passes on none of the node's headers, so its responses name no cell.
-func forward(w http.ResponseWriter, r *http.Request, to string) {
-	body := must(io.ReadAll(r.Body))
-	asked := must(http.NewRequestWithContext(
-		r.Context(), r.Method, "http://"+to+r.RequestURI, strings.NewReader(string(body))))
-	asked.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(asked)
-	if err != nil {
-		w.WriteHeader(http.StatusBadGateway)
-		return
-	}
-	defer response.Body.Close()
-	w.WriteHeader(response.StatusCode)
-	io.Copy(w, response.Body)
-}
-
-func pinOf(address string) string {
-	response := must(http.Get("http://" + address + "/v1/status"))
-	defer response.Body.Close()
-	var status struct{ Cell string }
-	must(0, json.NewDecoder(response.Body).Decode(&status))
-	return "cell:" + status.Cell
 }
 
 func TestAValueKeepsItsBytesAndATermOutlivesTheContextOfItsCampaign(t *testing.T) {
@@ -126,7 +88,7 @@ func TestTheWordCellIsNotAnEndpoint(t *testing.T) {
 
 func TestATLSConfigIgnoresSocketsOnlyIfItHasACertificate(t *testing.T) {
 	ctx := begin(t)
-	socket, plain := "unix:"+path.Join(t.TempDir(), "s"), proxy(t, http.NotFound)
+	socket, plain := "unix:"+path.Join(t.TempDir(), "s"), serve(t, http.NotFound)
 	get := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, io.EOF }
 	for config, usesSocket := range map[*tls.Config]bool{
 		{}: true, {Certificates: []tls.Certificate{{}}}: false, {GetClientCertificate: get}: false,
@@ -151,7 +113,7 @@ func TestADeadlineNamesEachEndpointAndKeepsItsCause(t *testing.T) {
 		case <-ctx.Done():
 		}
 	}
-	silent := strings.TrimPrefix(proxy(t, hang), "http://")
+	silent := strings.TrimPrefix(serve(t, hang), "http://")
 	missing := "unix:" + path.Join(t.TempDir(), "s")
 	describe := func(endpoints ...string) error {
 		brief, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -178,7 +140,7 @@ func TestTryLockPrintsOneLineAndKeepsTheNodesMessage(t *testing.T) {
 	const sent = "drained: a\nb; resending seq 1 returns this same response, so try again"
 	ctx, c := begin(t), connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
 		if path.Base(r.URL.Path) != "acquire" {
-			forward(w, r, node)
+			forward(w, r)
 			return
 		}
 		w.WriteHeader(http.StatusConflict)
@@ -264,7 +226,7 @@ func TestAnObserverOfANewCellFindsALeaderWhoseEventsWereCompacted(t *testing.T) 
 		case "/v1/events":
 			fmt.Fprint(w, `{"upto":"9","items":[],"more":false}`)
 		default:
-			forward(w, r, node)
+			forward(w, r)
 		}
 	}))
 	err := c.Observe(ctx, t.Name(), func(leader *holdfast.Leader) {
@@ -279,29 +241,6 @@ func TestAnObserverOfANewCellFindsALeaderWhoseEventsWereCompacted(t *testing.T) 
 	}
 }
 
-func TestWithoutTheHeaderAReadAsksTheAddressForItsCell(t *testing.T) {
-	ctx := begin(t)
-	must(connect(t, node).Campaign(ctx, t.Name(), "own"))
-	own := proxy(t, func(w http.ResponseWriter, r *http.Request) { forward(w, r, node) })
-	other := proxy(t, func(w http.ResponseWriter, r *http.Request) { forward(w, r, unrelatedNode) })
-	withoutStatus := proxy(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/v1/status" {
-			http.NotFound(w, r)
-		} else {
-			forward(w, r, node)
-		}
-	})
-	for _, endpoints := range [][]string{{other, own, pinOf(node)}, {withoutStatus, pinOf(node)}} {
-		if got := must(connect(t, endpoints...).Leader(ctx, t.Name())); got == nil {
-			t.Errorf("%v shows a vacancy", endpoints)
-		}
-	}
-	_, err := connect(t, other, own).Leader(ctx, t.Name())
-	if !errors.Is(err, holdfast.ErrUnavailable) {
-		t.Errorf("two cells gave %v", err)
-	}
-}
-
 func TestErrorKeepsTheTwoFieldsThatUnkeyedLiteralsRelyOn(t *testing.T) {
 	got := fmt.Sprintf("%+v", holdfast.Error{Code: "a", Message: "b"})
 	if got != "{Code:a Message:b}" {
@@ -309,130 +248,16 @@ func TestErrorKeepsTheTwoFieldsThatUnkeyedLiteralsRelyOn(t *testing.T) {
 	}
 }
 
-func TestALossToAForeignCellStillWrapsThatCellsError(t *testing.T) {
-	const reworded = `{"error":{"code":"leaseNotFound","message":"reworded"}}`
-	for name, respond := range map[string]http.HandlerFunc{
-		"text": func(w http.ResponseWriter, r *http.Request) { forward(w, r, unrelatedNode) },
-		"header": func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set(cellHeader, otherCell)
-			fmt.Fprint(w, `{"results":[`+reworded+`]}`)
-		},
-	} {
-		respond := respond
-		t.Run(name, func(t *testing.T) {
-			ctx := begin(t)
-			var isForeign atomic.Bool
-			var singles atomic.Int32
-			c := connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
-				switch {
-				case !isForeign.Load() || !strings.HasSuffix(r.URL.Path, "/renew"):
-					forward(w, r, node)
-				case r.URL.Path == "/v1/renew":
-					respond(w, r)
-				default:
-					singles.Add(1)
-				}
-			}))
-			g := must(c.Lock(ctx, t.Name(), holdfast.WithTTL(4*time.Second)))
-			isForeign.Store(true)
-			<-g.Context().Done()
-			err := g.Release()
-			if !errors.Is(err, holdfast.ErrLost) || codeOf(err) != "leaseNotFound" ||
-				!strings.Contains(err.Error(), "before the deadline") || singles.Load() > 0 {
-				t.Fatalf("%v, after %d single renewals", err, singles.Load())
-			}
-		})
-	}
-}
-
-func TestImpatientCallersLeaveAFrozenFollowerWhileTheLeaderRespondsToChanges(t *testing.T) {
-	ctx := begin(t)
-	var isFrozen, leaderGotRead atomic.Bool
-	leader := proxy(t, func(w http.ResponseWriter, r *http.Request) {
-		switch path.Base(r.URL.Path) {
-		case "release":
-			isFrozen.Store(true)
-		case "lock":
-			leaderGotRead.Store(true)
+func TestARejectedUpgradeIsTheErrorOfItsNode(t *testing.T) {
+	ctx, c := begin(t), connect(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, `{"error":{"code":"permissionDenied","message":"banned"}}`)
+	}))
+	_, lockErr := c.Lock(ctx, t.Name())
+	_, readErr := c.Keys().Get(ctx, t.Name())
+	for _, err := range []error{lockErr, readErr} {
+		if codeOf(err) != "permissionDenied" || errors.Is(err, holdfast.ErrUnavailable) {
+			t.Error(err)
 		}
-		forward(w, r, node)
-	})
-	follower := proxy(t, func(w http.ResponseWriter, r *http.Request) {
-		if isFrozen.Load() {
-			io.Copy(io.Discard, r.Body) // or the server wouldn't notice that the client has left
-			<-r.Context().Done()
-			return
-		}
-		w.Header().Set("Holdfast-Leader", strings.TrimPrefix(leader, "http://"))
-		forward(w, r, node)
-	})
-	c := connect(t, follower, leader)
-	pair := func() error {
-		g, err := c.Lock(ctx, t.Name(), holdfast.WithTTL(time.Hour))
-		if err != nil {
-			return err
-		}
-		return g.Release()
-	}
-	for !isFrozen.Load() {
-		must(0, pair())
-	}
-	go func() {
-		for pair() == nil {
-		}
-	}()
-	for calls := 0; !leaderGotRead.Load(); calls++ {
-		if calls == 8 {
-			t.Fatal("every read went to the frozen follower")
-		}
-		brief, cancel := context.WithTimeout(ctx, 300*time.Millisecond) // too brief to be overdue
-		c.Describe(brief, t.Name())
-		cancel()
-	}
-}
-
-// The waiters' polls alone would occupy every descriptor, and each later call needs a session.
-func TestPollsLeaveDescriptorsForOpeningSessions(t *testing.T) {
-	const waiters = 600
-	ctx := begin(t)
-	if address := os.Getenv("CROWDED_CELL"); address != "" { // in the child process
-		must(0, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 48, Max: 48}))
-		c, failures := connect(t, address), make(chan error)
-		for i := 0; i < waiters; i++ {
-			go func() {
-				_, err := c.Lock(ctx, "taken", holdfast.WithTTL(time.Hour))
-				failures <- err
-			}()
-			time.Sleep(5 * time.Millisecond) // so that the first ones poll before the last arrive
-		}
-		t.Fatal(<-failures)
-	}
-
-	var opened, queued atomic.Int32
-	var isQueued sync.Map
-	ctx, stopChild := context.WithCancel(ctx)
-	defer stopChild()
-	child := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$")
-	cell := proxy(t, func(w http.ResponseWriter, r *http.Request) {
-		switch path.Base(r.URL.Path) {
-		case "sessions":
-			fmt.Fprintf(w, `{"session":"%s-%d","validForMs":3600000}`, otherCell, opened.Add(1))
-		case "renew":
-			fmt.Fprint(w, `{"results":[{"validForMs":3600000}]}`)
-		case "acquire":
-			if _, isPoll := isQueued.LoadOrStore(r.URL.Path, true); isPoll {
-				time.Sleep(700 * time.Millisecond)
-			} else if queued.Add(1) == waiters {
-				stopChild()
-			}
-			w.WriteHeader(http.StatusLocked)
-			fmt.Fprint(w, `{"error":{"code":"queued"},"validForMs":3600000}`)
-		default:
-			http.NotFound(w, r)
-		}
-	})
-	child.Env = append(os.Environ(), "CROWDED_CELL="+cell)
-	if output, _ := child.CombinedOutput(); queued.Load() < waiters {
-		t.Fatalf("%d calls opened a session, and %d queued: %s", opened.Load(), queued.Load(), output)
 	}
 }

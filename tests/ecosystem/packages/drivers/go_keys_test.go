@@ -1,5 +1,6 @@
 // The Go client's keys: contexts, callbacks, invalid arguments and concurrent use. go_test.py runs
-// these tests under the race detector, with the helpers of go_client_test.go.
+// these tests under the race detector, with the helpers of go_client_test.go and
+// go_proxy_test.go.
 package holdfast_test
 
 import (
@@ -7,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"reflect"
 	"strconv"
 	"strings"
@@ -155,7 +155,7 @@ func TestKeysShowOnlyWholeTransactionsWhileGoroutinesCompareAndSet(t *testing.T)
 		} else if r.URL.Path == "/v1/keys" && !r.URL.Query().Has("limit") {
 			r.RequestURI += "&limit=1"
 		}
-		forward(w, r, node)
+		forward(w, r)
 	})).Keys()
 	direct := connect(t, node).Keys()
 	must(k.Commit(ctx, holdfast.Txn{Put: map[string]string{a: "0", b: "0"}}))
@@ -238,7 +238,7 @@ func TestKeysStayPermanentAfterARejectedPublish(t *testing.T) {
 			fmt.Fprint(w, `{"error":{"code":"resourceExhausted","message":"the quota is used up"}}`)
 			return
 		}
-		forward(w, r, node)
+		forward(w, r)
 	}))
 	g := must(c.Lock(ctx, t.Name()))
 	if err := g.Publish(ctx, t.Name(), ""); codeOf(err) != "resourceExhausted" {
@@ -262,36 +262,6 @@ func TestKeysThatWerePublishedStayWithTheLockForItsMinimumHold(t *testing.T) {
 	}
 	if _, err := c.TryLock(ctx, t.Name()); !errors.Is(err, holdfast.ErrLocked) {
 		t.Error(err)
-	}
-}
-
-// The page takes three attempt timeouts to arrive.
-func TestKeysRequestNoSecondCopyOfAPageThatIsArriving(t *testing.T) {
-	const pieces = 150
-	var arriving, overlapping atomic.Int32
-	ctx := begin(t)
-	k := connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/v1/keys" {
-			forward(w, r, node)
-			return
-		}
-		if arriving.Add(1) > 1 {
-			overlapping.Add(1)
-		}
-		defer arriving.Add(-1)
-		for i := 0; i < pieces; i++ {
-			fmt.Fprint(w, " ")
-			w.(http.Flusher).Flush()
-			time.Sleep(10 * time.Millisecond)
-		}
-		page := httptest.NewRecorder()
-		forward(page, r, node)
-		w.Write(page.Body.Bytes())
-	})).Keys()
-	must(k.List(ctx, t.Name()))
-	// A loaded machine may stall the proxy once. Without the rule, there are three or more.
-	if overlapping.Load() > 1 {
-		t.Fatalf("%d attempts have overlapped", overlapping.Load())
 	}
 }
 
@@ -327,7 +297,7 @@ func TestKeysTimeOutAsARequestWhileTheyWaitForEarlierWrites(t *testing.T) {
 					<-stall.Done()
 					return
 				}
-				forward(w, r, node)
+				forward(w, r)
 			}))
 			hasRunAgain, failure := leadOnce(ctx, c, t.Name(), func(g *holdfast.Grant) error {
 				defer resume()

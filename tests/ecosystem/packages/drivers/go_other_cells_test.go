@@ -16,10 +16,10 @@ func (p *plannedTimer) Reset(time.Duration) bool { panic("unexpected") }
 func TestOnlyThirtySecondsOfOtherCellsStopACall(t *testing.T) {
 	realNow, realAfterFunc := now, afterFunc
 	defer func() { now, afterFunc = realNow, realAfterFunc }()
-	other := &answerError{cause: &foreignCellError{&Error{"unavailable", "no leader"}}}
-	twin := &answerError{cause: &foreignCellError{&copyError{isRestore: true}}}
-	own := &answerError{cause: &Error{"unavailable", "no leader"}}
-	proxy := &answerError{cause: errors.New("HTTP 502")}
+	other := &addressError{cause: &foreignCellError{&Error{"unavailable", "no leader"}}}
+	twin := &addressError{cause: &foreignCellError{&copyError{isRestore: true}}}
+	own := &addressError{cause: &Error{"unavailable", "no leader"}}
+	proxy := &addressError{cause: errors.New("HTTP 502")}
 	end, begin := errors.New("the call ends"), errors.New("the next call begins")
 	type events = map[int]error // by second
 
