@@ -20,6 +20,7 @@ cmd_bench() {
     fi
     # Without --peers or --only, the rows for Go, Node and Java are skipped.
     [[ ! $1 =~ ^--(peers|distance)$|(^|[-,=])(go|node|java)- ]] || install_packages languages
+    [[ $1 != *-haproxy* ]] || unpack haproxy
     if [[ $1 == *-holds* || ($1 == --crowds && ${2--} == -*) ]]; then
       install_packages test languages
       command -v npm >/dev/null || install_packages npm

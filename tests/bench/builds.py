@@ -124,6 +124,11 @@ class CellOfBuild(Cell):
         for node in self.nodes.values():
             node.program = build.daemon
 
+    def http_address(self, i: int) -> str:
+        """Where a load balancer checks the node's health."""
+        host, port = self.nodes[i].address.split(":")
+        return f"{host}:{int(port) + 1000}"
+
     def start_secured(self) -> None:
         """With mTLS and rules. Its clients may use the names below bench/, and no others."""
         def certificate(prefix: str, *whom: str) -> dict[str, str]:

@@ -234,8 +234,8 @@ def holds(language: str, service: HoldfastService, count: int) -> Figures:
 
 
 def candidates(language: str, service: HoldfastService, count: int,
-               node_cpu: float | None = None) -> Figures:
-    for fault, outcome in through_faults(service, language, count, node_cpu):
+               node_cpu: float | None = None, is_balanced: bool = False) -> Figures:
+    for fault, outcome in through_faults(service, language, count, node_cpu, is_balanced):
         # The freeze is longer than the TTL, so it costs every leader its lock.
         yield Figure(f"{fault}: clients that have lost their lock", "",
                      rule="" if fault == FREEZE else "zero"), outcome.lost
@@ -249,8 +249,9 @@ def candidates(language: str, service: HoldfastService, count: int,
 
 
 MOST_CLIENTS = (descriptors() - SPARE_DESCRIPTORS) // 10 * 10
+BALANCED = {f"{each}-haproxy": each for each in LANGUAGES}  # they run only if they are named
 # These crowds measure no growth, so they run without a tenth, and can be compared across builds.
-COMPARABLE = ("restart-clients", *(f"{each}-clients" for each in LANGUAGES))
+COMPARABLE = ("restart-clients", *(f"{each}-clients" for each in LANGUAGES), *BALANCED)
 SECURED = ("tls-clients", *COMPARABLE)
 TAKE_NODE_CPU = ("clients", *SECURED)
 CROWDS: dict[str, tuple[Callable[..., Figures], int]] = {
@@ -262,6 +263,8 @@ CROWDS: dict[str, tuple[Callable[..., Figures], int]] = {
     "waiters": (waiters, 50_000),
     **{f"{each}-holds": (functools.partial(holds, each), 5000) for each in LANGUAGES},
     **{f"{each}-clients": (functools.partial(candidates, each), 500) for each in LANGUAGES},
+    **{name: (functools.partial(candidates, each, is_balanced=True), 500)
+       for name, each in BALANCED.items()},
 }
 
 
@@ -319,7 +322,7 @@ def run_crowd(name: str, service: HoldfastService, count: int, node_cpu: float |
     with own_network() if name in COMPARABLE else contextlib.nullcontext():
         try:
             service.start(["--max-connections", str(descriptors())],
-                          "secured" if name in SECURED else "")
+                          "secured" if name in SECURED else "", name in BALANCED)
             service.wait_recorded()
             yield from CROWDS[name][0](service, count, **options)
         finally:

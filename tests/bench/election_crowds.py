@@ -16,16 +16,16 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 
-from builds import CellOfBuild, leader_first, lift_limit, wait_until_old
+from builds import CellOfBuild, lift_limit, wait_until_old
 from cell import wait_for
 from cpu_limit import cpu_clock, limited
 from holdfast_service import HoldfastService
 from languages import client_command
-from own_network import connections_opened
+from routes import direct, through_haproxy
 
 TTL_S = 10  # the clients' default
 RENEWAL_PERIOD_S = TTL_S / 3
-CLIENTS_PER_PROCESS = 125  # in a storm of retries, each can use 150 descriptors
+CLIENTS_PER_PROCESS = 125
 JOINING_AT_ONCE = 4  # of the elections
 PEAK_S = 5  # the clients' CPU time is reported for the busiest period of this length
 KILL, STOP, FREEZE = "kill -9", "SIGSTOP", "freeze of all nodes"
@@ -195,15 +195,16 @@ def inflict(fault: str, cell: CellOfBuild, crowd: Crowd, node_cpu: float | None,
 
 
 def through_fault(fault: str, service: HoldfastService, language: str, count: int,
-                  node_cpu: float | None, times: Times) -> Outcome:
-    """Each fault gets new clients, because earlier ones have left their first endpoint."""
+                  node_cpu: float | None, times: Times, is_balanced: bool = False) -> Outcome:
+    """Each fault gets new clients, so that no earlier fault affects them."""
     cell = service.cell
     command = client_command(service.build, language, service.directory.with_name("clients"),
                              "leaders")
     service.wait_settled()
-    with Crowd(f"bench/{FAULTS.index(fault)}/", count) as crowd:
+    with ((through_haproxy if is_balanced else direct)(cell) as (endpoints, connections_opened),
+          Crowd(f"bench/{FAULTS.index(fault)}/", count) as crowd):
         leader = cell.wait_leader()
-        crowd.start(command, service.environment() | {"HOLDFAST_ENDPOINTS": leader_first(cell)})
+        crowd.start(command, service.environment() | {"HOLDFAST_ENDPOINTS": endpoints})
         crowd.join()
         wait_until_steady(cell, crowd)
         wait_until_old(cell)
@@ -224,6 +225,6 @@ def through_fault(fault: str, service: HoldfastService, language: str, count: in
 
 
 def through_faults(service: HoldfastService, language: str, count: int,
-                   node_cpu: float | None) -> Iterator[tuple[str, Outcome]]:
+                   node_cpu: float | None, is_balanced: bool) -> Iterator[tuple[str, Outcome]]:
     for fault in FAULTS:
-        yield fault, through_fault(fault, service, language, count, node_cpu, Times())
+        yield fault, through_fault(fault, service, language, count, node_cpu, Times(), is_balanced)

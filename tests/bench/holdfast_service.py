@@ -54,12 +54,15 @@ class HoldfastService:
             return f"keys in its {row.language} client"
         return ""
 
-    def start(self, args=(), setting=""):
+    def start(self, args=(), setting="", has_health_checks=False):
         shutil.rmtree(self.directory, ignore_errors=True)
         self.setting = setting
         data = (self.cleanup.enter_context(folder_in_memory()) if setting == "tmpfs" else
                 self.directory)
         self.cell = CellOfBuild(self.build, data, args)
+        if has_health_checks:
+            for i, node in self.cell.nodes.items():
+                node.env["HOLDFASTD_HTTP"] = self.cell.http_address(i)
         if setting == "secured":
             self.cell.start_secured()
         else:

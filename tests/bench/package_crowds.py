@@ -79,10 +79,8 @@ def through_failovers(language: str, service: HoldfastService,
         ca = Ca(service.directory / "ca")
         with contextlib.ExitStack() as stack:
             cell = stack.enter_context(SecuredCell(ca, directory=service.directory))
-            leader = cell.wait_leader()
-            # The leader comes first, so the fault hits the node that the client uses.
-            relays = [stack.enter_context(CountingRelay(cell.nodes[i].address))
-                      for i in (leader, *(cell.nodes.keys() - {leader}))]
+            relays = [stack.enter_context(CountingRelay(node.address))
+                      for node in cell.nodes.values()]
             client = stack.enter_context(Driver(
                 command, ",".join(relay.address for relay in relays), variables(cell.admin)))
             grants = []
