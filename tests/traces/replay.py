@@ -12,7 +12,8 @@ import re
 from players import HOSTS
 
 OWN_CELL, OTHER_CELL = "1111111111111111", "2222222222222222"
-CELLS = {"own": OWN_CELL, "other": OTHER_CELL, "copy": OWN_CELL[:8] + OTHER_CELL[8:]}
+CELLS = {"own": OWN_CELL, "other": OTHER_CELL, "copy": OWN_CELL[:8] + OTHER_CELL[8:],
+         "none": "0" * 16}
 DEFAULT_TTL_MS = 60_000
 ELECTION = "election"
 WAITS_MS = {"open": 0, "acquire": 100, "release": 0, "renew": 0, "poll": 5000, "read": 0}
