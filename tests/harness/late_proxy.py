@@ -45,6 +45,11 @@ class LateProxy:
         """As a firewall does. New connections work."""
         self._dead = self.accepted
 
+    def close_connections(self) -> None:
+        """What is late is lost with them. New connections work."""
+        for task in list(self._connections):
+            self._loop.call_soon_threadsafe(task.cancel)
+
     async def _serve(self) -> None:
         server = await asyncio.start_server(self._accept, sock=self._listener)
         await self._ends.wait()

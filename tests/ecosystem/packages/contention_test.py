@@ -1,15 +1,14 @@
 """Many callers of one client compete for few locks, while streams break and the leader is killed.
 """
 
-import itertools
 import random
-import ssl
+import time
 
 import pytest
 
 from cell import Cell, wait_for
-from gateway import in_front_of
 from http_api import Api
+from late_proxy import LateProxy
 from secured import SecuredCell, variables
 
 WORKERS, LOCKS = 64, 8
@@ -51,51 +50,52 @@ class Workers:
         return len(self._acquiring) + len(self._holding) + len(self._releasing)
 
 
-class Losses:
-    """A rule that breaks the stream after the node has applied every 40th change."""
+class Breaks:
+    """Closes all streams once a second. Responses are late, so applied changes lose theirs."""
 
-    def __init__(self):
-        self.count, self._turns = 0, itertools.cycle(range(40))
+    def __init__(self, cell, stack):
+        self._proxies = [stack.enter_context(LateProxy(node.address))
+                         for node in cell.nodes.values()]
+        for proxy in self._proxies:
+            proxy.delay_s = 0.02
+        self.endpoints = ",".join(proxy.address for proxy in self._proxies)
+        self.count, self._grants, self._next_at = 0, 0, 0
 
-    def __call__(self, step, forward):
-        response = forward()
-        if step not in ("acquire", "release") or next(self._turns) != 1:
-            return response
-        self.count += 1
-        return None
+    def step(self, grants):
+        """It waits for progress in between, which a busy machine may not make in a second."""
+        if grants > self._grants + LOCKS and time.monotonic() > self._next_at:
+            self.count, self._grants, self._next_at = self.count + 1, grants, time.monotonic() + 1
+            for proxy in self._proxies:
+                proxy.close_connections()
 
 
 def secure(ca, stack):
-    """A cell with ACLs, the client's files, and the contexts of gateways that act as the client."""
+    """A cell with ACLs, and the client's files."""
     cell = stack.enter_context(SecuredCell(ca, args=ARGS))
     cell.change("acl", "set", "admin", "", "admin")
     cell.change("acl", "set", "app", "hot/", "use")
     wait_for(lambda: cell.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
-    app = ca.client("app")
-    serving = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=ca.file)
-    serving.verify_mode = ssl.CERT_REQUIRED
-    serving.load_cert_chain(cell.files.cert, cell.files.key)
-    return cell, app, (serving, Api(None, app).context)
+    return cell, ca.client("app")
 
 
 @pytest.mark.parametrize("security", ["plain", "mTLS and ACLs"])
 def test_holders_exclude_each_other_and_tokens_increase(start, stack, request, security):
     if security == "plain":
-        cell, files, contexts = stack.enter_context(Cell(nodes=3, args=ARGS)), None, None
+        cell, files = stack.enter_context(Cell(nodes=3, args=ARGS)), None
     else:
-        cell, files, contexts = secure(request.getfixturevalue("ca"), stack)
-    leader = cell.wait_leader(timeout=60)
-    gateways, losses = in_front_of(cell, stack, contexts), Losses()
-    for gateway in gateways.values():
-        gateway.rule = losses
-    order = sorted(gateways, key=lambda i: i == leader)
-    workers = Workers(start(",".join(gateways[i].address for i in order),
-                            files and variables(files)))
+        cell, files = secure(request.getfixturevalue("ca"), stack)
+    cell.wait_leader(timeout=60)
+    breaks = Breaks(cell, stack)
+    workers = Workers(start(breaks.endpoints, files and variables(files)))
 
     def work():
-        grants, lost = workers.grants + WORKERS, losses.count + 2
-        wait_for(lambda: workers.step() and workers.grants >= grants and losses.count >= lost,
-                 lambda: f"{workers.grants} grants, {losses.count} broken streams", 120, 0.02)
+        grants, count = workers.grants + WORKERS, breaks.count + 3
+
+        def step():
+            workers.step()
+            breaks.step(workers.grants)
+            return workers.grants >= grants and breaks.count >= count
+        wait_for(step, lambda: f"{workers.grants} grants, {breaks.count} breaks", 120, 0.02)
     work()
     cell.kill(killed := cell.wait_leader(timeout=60))
     work()

@@ -47,7 +47,7 @@ def final_warning(client):
 
 def test_the_work_starts_only_once_the_key_exists(publishing, store, key):
     registration, delay = publishing
-    delay.wait(2)
+    registration.driver.get(key)  # by its response, work that had started would have reported
     assert registration.states() == []
     delay.end()
     registration.expect_work()
