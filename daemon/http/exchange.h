@@ -52,6 +52,8 @@ class Exchange {
   const ClientService& service() const { return service_; }
   ClientConnection& client() { return *connection_->client; }
   kj::Timer& timer() { return timer_; }
+  // A request's wait counts from here, so that a second run doesn't wait while it holds space.
+  kj::TimePoint began() const { return began_; }
 
   // Runs `handler`, which parses `bytes` bytes, and again if write_result() has dropped its result.
   kj::Promise<Outcome> run(size_t bytes, const std::function<kj::Promise<Outcome>()>& handler);
@@ -91,6 +93,7 @@ class Exchange {
   UpstreamConnections& upstreams_;
   const std::shared_ptr<ConnectionState> connection_;
   const Request request_;
+  const kj::TimePoint began_ = timer_.now();
   ResultSpace::Share result_share_{connection_->results};
   size_t dropped_bytes_ = 0;  // of a result that has found no space
   bool is_urgent_ = false;

@@ -322,7 +322,7 @@ kj::Promise<Outcome> get_events(Exchange& exchange) {
       [&timer, stale, exact, is_watch = wait_ms > 0,
        name = exact ? required_name(query) : query.text("prefix").value_or(""),
        after = query.number("after").value_or(0), limit = limit_in(query),
-       until = timer.now() + wait_ms * kj::MILLISECONDS](wire::Cell::Client& cell) {
+       until = exchange.began() + wait_ms * kj::MILLISECONDS](wire::Cell::Client& cell) {
         auto call = cell.eventsRequest();
         call.setName(locks::codec::text(name));
         call.setExact(exact);

@@ -51,8 +51,8 @@ class SessionRequests {
   Exchange& exchange_;
   SessionCalls list_;
   std::vector<Asked> asked_;  // one for each call
-  kj::TimePoint wait_until_ = exchange_.timer().now();
-  kj::TimePoint timeout_at_ = wait_until_;
+  kj::TimePoint wait_until_ = exchange_.began();
+  kj::TimePoint timeout_at_ = exchange_.timer().now();
   const UpstreamConnections::Attempt forward_ = [this](UpstreamCell& to) { return forward(to); };
 };
 

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import socket
+import time
 
 import pytest
 import websockets
@@ -137,6 +138,23 @@ def test_large_responses_wait_for_a_client_that_reads_late(api, stream):
         api.send("GET", target).ok()
     for number in polls:
         assert [item["value"] for item in stream.response(number).ok()["items"]] == ["v" * 65_536]
+
+
+def test_an_acquire_whose_result_found_no_space_does_not_wait_again():
+    """Space for 17 results at a time would otherwise mean eight more waits."""
+    election = {"name": "e", "kind": "election"}
+    with Cell(nodes=1) as cell, Stream(api := apis(cell)[0]) as stream:
+        api.open().hold(election)
+        body = {"seq": 1, "locks": [election], "value": "v" * 60_000, "waitMs": 3000}
+        paths = [api.open().path + "/acquire" for _ in range(180)]
+        waits = [stream.start("POST", path, body) for path in paths]
+        api.wait_waiters("e", len(waits))
+        cell.pause(1)
+        time.sleep(3)  # so that all waits end in one turn
+        cell.resume(1)
+        resumed = time.monotonic()
+        assert {stream.response(number).code for number in waits} == {(423, "queued")}
+        assert time.monotonic() - resumed < 15
 
 
 def test_the_state_follows_the_leader_without_a_ping():
