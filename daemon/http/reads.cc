@@ -83,8 +83,9 @@ std::string required_name(const Query& query) {
 }
 
 struct Listing {
-  explicit Listing(const Exchange& exchange) {
-    const Query query(exchange.request().query, {"prefix", "after", "limit", "stale"});
+  explicit Listing(const Exchange& exchange)
+      : Listing(Query(exchange.request().query, {"prefix", "after", "limit", "stale"})) {}
+  explicit Listing(const Query& query) {
     prefix = query.text("prefix").value_or("");
     after = query.text("after").value_or("");
     limit = limit_in(query);
@@ -125,6 +126,23 @@ struct Lookup {
 
 KeyValue key_in(wire::KeyValue::Reader pair) {
   return rpc::key_info(rpc::read_key(pair));
+}
+
+// The console asks for no values, since they may be secrets.
+bool wants_key_values(const Query& query) {
+  return !query.text("keyValues") || query.flag("keyValues");
+}
+
+KeyValue key_without_value(wire::KeyValue::Reader pair) {
+  KeyValue key = key_in(pair);
+  key.value.clear();
+  return key;
+}
+
+Event event_without_key_value(wire::Event::Reader from) {
+  Event event = rpc::event_info(from);
+  if (static_cast<base::EventType>(from.getType()) == base::EventType::kPut) event.value.clear();
+  return event;
 }
 
 // Writes one page of policies, sorted by name. Policies that share a name are never split across
@@ -267,14 +285,16 @@ kj::Promise<Outcome> get_verify(Exchange& exchange) {
 
 // Any node can read keys linearizably, so this node serves them and takes load off the leader.
 kj::Promise<Outcome> get_keys(Exchange& exchange) {
-  const Listing listing(exchange);
+  const Query query(exchange.request().query, {"prefix", "after", "limit", "stale", "keyValues"});
+  const Listing listing(query);
+  const auto convert = wants_key_values(query) ? key_in : key_without_value;
   return read_from_cell(
       exchange, {listing.stale, Whom::kThisNode},
       [listing](wire::Cell::Client& cell) { return listing.fill(cell.keysRequest()); },
-      [](JsonWriter& out, const auto& results) {
+      [convert](JsonWriter& out, const auto& results) {
         out.large("revision", results.getRevision());
         write_rules_version(out, results.getRulesVersion());
-        return write_page(out, results.getKeys(), results.getMore(), key_in);
+        return write_page(out, results.getKeys(), results.getMore(), convert);
       });
 }
 
@@ -299,12 +319,13 @@ kj::Promise<Outcome> get_key(Exchange& exchange) {
 
 kj::Promise<Outcome> get_events(Exchange& exchange) {
   const Query query(exchange.request().query,
-                    {"prefix", "name", "after", "limit", "waitMs", "stale"});
+                    {"prefix", "name", "after", "limit", "waitMs", "stale", "keyValues"});
   const bool exact = query.text("name").has_value();
   if (exact && query.text("prefix")) Query::must_be("prefix", "omitted if \"name\" is given");
   const auto wait_ms =
       static_cast<int64_t>(std::min(query.number("waitMs").value_or(0), kLongestEventWaitMs));
   const bool stale = query.flag("stale");
+  const auto convert = wants_key_values(query) ? rpc::event_info : event_without_key_value;
   kj::Timer& timer = exchange.timer();
   return read_from_cell(
       exchange, {stale, Whom::kLeader, wait_ms},
@@ -323,11 +344,11 @@ kj::Promise<Outcome> get_events(Exchange& exchange) {
         call.setStale(stale);
         return call;
       },
-      [](JsonWriter& out, const auto& results) {
+      [convert](JsonWriter& out, const auto& results) {
         const bool more = results.getUpto() < results.getRevision();
         out.large("upto", results.getUpto());
         write_rules_version(out, results.getRulesVersion());
-        return write_page(out, results.getEvents(), more, rpc::event_info);
+        return write_page(out, results.getEvents(), more, convert);
       });
 }
 

@@ -315,6 +315,19 @@ def test_a_put_under_an_ended_lease_is_410_only_for_that_session(api):
     assert ended.post("txn", then=put).code == (410, "leaseNotFound")
 
 
+def test_lists_and_events_omit_only_the_values_of_keys_on_request(api):
+    session = api.open()
+    session.post("txn", then=[["put", "hidden/key", {"base64": "/wAB"}]]).ok()
+    session.hold({"name": "hidden/leader", "kind": "election"}, value="app-1")
+    (key,) = api.get("keys", prefix="hidden/", keyValues="true").ok()["items"]
+    assert key["value"] == {"base64": "/wAB"}
+    assert api.get("keys", prefix="hidden/", keyValues="false").ok()["items"] == [
+        {**key, "value": ""}]
+    events = api.get("events", prefix="hidden/", keyValues="false").ok()["items"]
+    assert [(each["type"], each["value"]) for each in events] == [("put", ""), ("grant", "app-1")]
+    assert api.get("keys", keyValues="no").code == (400, "invalidArgument")
+
+
 def test_events_follow_on_from_the_revision_of_a_list_of_keys(api):
     session = api.open()
     session.post("txn", then=[["put", "followed/before", ""]]).ok()
