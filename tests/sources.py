@@ -32,7 +32,7 @@ TESTS = {
     "daemon/gate/": "unit/daemon/gate_test.cc system/security/tls_test.py",
     "daemon/http/": "system/http",
     "daemon/http/changes.": "unit/daemon/http",
-    "daemon/http/console/": "ecosystem/browser/console_test.py",
+    "daemon/http/console/": "ecosystem/browser/console*_test.py",
     "daemon/http/parser.": "unit/daemon/http",
     "daemon/services/": "unit/daemon",
     "daemon/services/facts.": "faults/nodes/findings_test.py",

@@ -1,8 +1,10 @@
 // Builds and updates the DOM. User-supplied text only ever becomes a text node or attribute value.
 
+import { shownName } from "./names.js";
 import { visible } from "./words.js";
 
 const SVG_TAGS = new Set(["svg", "g", "rect", "path", "text", "title"]);
+const RIGHT_TO_LEFT = /((?:[\p{sc=Hebrew}\p{sc=Arabic}]\p{M}*)+)/u;
 
 /**
  * Creates an element. Children may be nodes, strings, arrays of them, or false for nothing.
@@ -53,10 +55,29 @@ export function update(shown, wanted) {
 /** Isolates user-supplied text, so that right-to-left characters can't reorder nearby words. */
 export const text = (words) => words !== "" && element("bdi", {}, words);
 export const quiet = (...words) => element("p", { class: "quiet" }, words);
-export const command = (line) => element("code", { class: "command", "data-key": line }, line);
 export const lockAddress = (name) => `?lock=${encodeURIComponent(name)}`;
-export const lockLink = (name) =>
-  element("a", { href: lockAddress(name), class: "name" }, text(name));
+
+/**
+ * A name or prefix. Its parts always run from left to right. Otherwise a Hebrew word followed by
+ * "/a" would look the same as "a/" followed by that word.
+ */
+export const nameText = (name) => name !== "" && element("bdi", { dir: "ltr" },
+  shownName(name).split(RIGHT_TO_LEFT)
+    .map((part, i) => (i % 2 === 1 ? element("span", { dir: "rtl" }, part) : part)));
+
+const nameLink = (href, name) => element("a", { href, class: "name" }, nameText(name));
+export const lockLink = (name) => nameLink(lockAddress(name), name);
+export const keyLink = (name) => nameLink(`?key=${encodeURIComponent(name)}`, name);
+
+export const command = (line) =>
+  element("code", { class: "command", "data-key": line, tabindex: 0 }, line);
+
+/** Selects a command when it gets the focus, so that the usual shortcut copies it. */
+export function selectFocusedCommands() {
+  document.addEventListener("focusin", ({ target }) => {
+    if (target.matches(".command")) getSelection().selectAllChildren(target);
+  });
+}
 
 /** A section of the page, headed by the lockctl command that shows the same information. */
 export function section(title, line, ...content) {

@@ -1,12 +1,11 @@
 // The page that shows one lock: its holders, waiters and history.
 
-import { RecentEvents } from "./api.js";
-import { element, quiet, section, table, text } from "./dom.js";
-import { eventTable } from "./overview.js";
+import { element, nameText, quiet, section, table, text } from "./dom.js";
+import { lockEventTable } from "./event_table.js";
+import { Leases } from "./leases.js";
 import { picture } from "./picture.js";
 import { remedyFor } from "./remedy.js";
 import { timeline } from "./timeline.js";
-import { HolderTtls } from "./ttls.js";
 import { duration, electionValue, isElection, lockctl, who } from "./words.js";
 
 const ROWS = 100;
@@ -22,16 +21,17 @@ function claimed(lock, { mode, permits }) {
   return lock.capacity > 0 ? `${permits} of ${lock.capacity} permits` : mode;
 }
 
-function holders(lock, ttls) {
+function holders(lock, leases) {
   const mode = (holder) => (
     holder.permitNumbers ? `permit ${holder.permitNumbers.join(", ")}` : claimed(lock, holder));
-  const ttl = (holder) => (ttls.of(holder) === null ? "-" : duration(ttls.of(holder)));
+  const ttl = ({ lease }) => (leases.get(lease) === null ? "-" : duration(leases.get(lease).ttlMs));
   const value = isElection(lock) ? electionValue(lock, VALUE_LETTERS) : "";
   const rows = lock.holders.slice(0, ROWS).map((holder) => [
     holder.kept ? "kept for its minimum hold" : text(who(holder)), text(holder.owner.program),
     text(holder.owner.reason), duration(holder.ageMs), ttl(holder), mode(holder), holder.token]);
   const [role, age] = isElection(lock) ? ["Leader", "Leading for"] : ["Holder", "Held for"];
-  return section(element("span", { class: "name" }, text(lock.name)), lockctl("show", lock.name),
+  return section(element("span", { class: "name" }, nameText(lock.name)),
+    lockctl("show", lock.name),
     lock.capacity > 0 && quiet(`A semaphore with a capacity of ${lock.capacity}.`),
     isElection(lock) && quiet("An election. Standbys wait until the leader resigns or fails."),
     rows.length > 0 ? table([role, "Program", "Reason", age, "TTL", "Mode", "Token"], rows)
@@ -54,23 +54,23 @@ function queue(lock) {
     shownOf(lock.waiters, lock.waiterCount));
 }
 
-export function lockPage(name) {
-  const events = new RecentEvents({ name }, 40);
+export function lockPage(name, history) {
   const remedy = remedyFor(name);
-  const ttls = new HolderTtls();
+  const leases = new Leases();
   return async (read, status) => {
     const lock = await read("lock", { name });
     const why = await read("why", { name });
-    await ttls.poll(read, lock.holders.slice(0, ROWS));
-    await events.look(read, status.revision);
+    await leases.poll(read,
+      lock.holders.slice(0, ROWS).filter(({ kept }) => !kept).map(({ lease }) => lease));
+    await history.poll(read, status);
     const clock = status.nodes.find((node) => node.id === (status.leader || status.answeredBy));
     const now = (clock && Number(clock.clock.wall)) || Date.now();
-    return () => [holders(lock, ttls),
+    return () => [holders(lock, leases),
       why.blockers.length > 0 && section("Who waits for whom", lockctl("why", name),
         picture(lock, why, document.querySelector("main").clientWidth - SECTION_PADDING)),
-      section("Timeline", lockctl("history", name), timeline(lock, events.items, now)),
+      section("Timeline", lockctl("history", name), timeline(lock, history.recent.range, now)),
       lock.waiterCount > 0 && queue(lock),
       remedy(lock, why),
-      section("Recent events", lockctl("history", name), eventTable(events.items.slice(-12)))];
+      section("Recent events", lockctl("history", name), history.content(lockEventTable))];
   };
 }

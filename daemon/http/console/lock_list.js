@@ -1,10 +1,10 @@
 // Tables of locks, filtered and sorted as the user has chosen.
 
-import { choices, searchText } from "./choices.js";
-import { element, lockLink, none, quiet, table, text } from "./dom.js";
-import { duration, electionValue, isElection, visible, who } from "./words.js";
+import { ROWS_PER_CLICK, choices, searchText, toggle } from "./choices.js";
+import { element, lockLink, table, text } from "./dom.js";
+import { shownName } from "./names.js";
+import { counted, duration, electionValue, isElection, visible, who } from "./words.js";
 
-const ROWS_PER_CLICK = 1000;
 const VALUE_LETTERS = 80;
 
 const collator = new Intl.Collator(undefined, { numeric: true });
@@ -29,50 +29,53 @@ export const hasLeader = (lock) => isElection(lock) && lock.holders.some(({ kept
 // A conversion waits at the front of the queue, so the first waiter need not be the oldest.
 const oldest = (waiters) => waiters.reduce((a, b) => (b.ageMs > a.ageMs ? b : a), waiters[0]);
 
-/** Returns a row for each lock that matches the filter, with the holder that matches, if any. */
-function matchingRows(locks) {
+/** Returns a row for each lock that matches the search, with the holder that matches, if any. */
+export function matchingRows(locks) {
   const wanted = visible(searchText()).toLowerCase();
   const matches = (words) => visible(words).toLowerCase().includes(wanted);
+  const matchesCells = (holder) => matches(who(holder)) || matches(holder.owner.reason);
   return locks.flatMap((lock) => {
-    const holder = matches(lock.name) ? lock.holders[0] : lock.holders.find((h) => matches(who(h)));
-    if (!holder && !matches(lock.name)) return [];
+    const isNamed = matches(lock.name) || matches(shownName(lock.name));
+    const holder = isNamed ? lock.holders[0]
+      : lock.holders.find((one) => matchesCells(one) || matches(one.owner.program));
+    if (!isNamed && !holder) return [];
     const blocked = hasLeader(lock) ? 0 : lock.waiterCount;
-    return [{ lock, holder, blocked, oldestWaiter: blocked > 0 ? oldest(lock.waiters) : null }];
+    return [{ lock, holder, blocked, oldestWaiter: blocked > 0 ? oldest(lock.waiters) : null,
+      // The program has no column, so it is shown only if it explains the match.
+      program: isNamed || matchesCells(holder) ? "" : holder.owner.program }];
   });
 }
 
-function holderCells({ lock, holder }) {
+const detail = (label, words) =>
+  words !== "" && element("div", {}, element("span", { class: "quiet" }, `${label} `), text(words));
+
+function holderCells({ lock, holder, program }) {
   if (!holder) return ["-", "-", ""];
   return [[text(who(holder)), holder.kept === true && " (minimum hold)",
-    lock.holderCount > 1 && ` and ${lock.holderCount - 1} more`],
+    lock.holderCount > 1 && ` and ${lock.holderCount - 1} more`, detail("program", program)],
   duration(holder.ageMs), text(holder.owner.reason)];
 }
 
 function lockCells(row) {
   const { lock, blocked, oldestWaiter } = row;
   const standbys = lock.waiterCount - blocked;
+  const [holder, age, reason] = holderCells(row);
   return [[lockLink(lock.name), lock.capacity > 0 && ` (capacity ${lock.capacity})`,
     isElection(lock) && " (election)"],
-  standbys > 0 ? `${standbys} ${standbys === 1 ? "standby" : "standbys"}` : `${blocked}`,
-  oldestWaiter ? duration(oldestWaiter.ageMs) : "-", ...holderCells(row)];
+  standbys > 0 ? counted(standbys, "standby") : `${blocked}`,
+  oldestWaiter ? duration(oldestWaiter.ageMs) : "-", holder, age,
+  [reason, isElection(lock) && detail("value", electionValue(lock, VALUE_LETTERS))]];
 }
 
-/** `more` says that the cell has further locks, so that an empty table proves nothing. */
-function rowTable(heads, rows, cellsOf, more) {
-  if (rows.length > 0) return table(heads, rows.map(cellsOf), rows.map(({ lock }) => lock.name));
-  const filter = searchText();
-  if (filter === "") return more ? quiet("There are none among those loaded.") : none();
-  return quiet("No name or holder ", more && "among those loaded ",
-    "contains “", text(filter), "”.");
-}
+const rowTable = (heads, rows, cellsOf) =>
+  table(heads, rows.map(cellsOf), rows.map(({ lock }) => lock.name));
 
-export const waitTable = (locks, more) =>
-  rowTable(COLUMNS.map(({ head }) => head), matchingRows(locks), lockCells, more);
+export const waitTable = (rows) => rowTable(COLUMNS.map(({ head }) => head), rows, lockCells);
 
-export const electionTable = (elections, more) => rowTable(
-  ["Election", "Standbys", "Leader", "Leading for", "Reason", "Value"], matchingRows(elections),
+export const electionTable = (rows) => rowTable(
+  ["Election", "Standbys", "Leader", "Leading for", "Reason", "Value"], rows,
   (row) => [lockLink(row.lock.name), `${row.lock.waiterCount}`, ...holderCells(row),
-    text(electionValue(row.lock, VALUE_LETTERS))], more);
+    text(electionValue(row.lock, VALUE_LETTERS))]);
 
 function sortOrder() {
   const column = COLUMNS.find(({ key }) => key === choices.sort.replace(/^-/, "")) ?? COLUMNS[0];
@@ -90,16 +93,16 @@ function sortButton(column) {
 }
 
 /** Shows `most` rows, and further ones on request. */
-export function sortableTable(locks, more, most) {
+export function sortableTable(unsorted, most) {
   const { column, isDescending } = sortOrder();
-  const rows = matchingRows(locks).sort((a, b) => (isDescending ? -1 : 1) * column.compare(a, b));
-  const shown = rows.slice(0, most + choices.extraRows);
+  const rows = [...unsorted].sort((a, b) => (isDescending ? -1 : 1) * column.compare(a, b));
+  const shown = rows.slice(0, most + choices.moreLocks);
   const next = Math.min(rows.length - shown.length, ROWS_PER_CLICK);
-  return [rowTable(COLUMNS.map(sortButton), shown, lockCells, more),
+  return [rowTable(COLUMNS.map(sortButton), shown, lockCells),
     rows.length > most && element("p", { class: "quiet", "data-key": "rows" },
       element("span", {}, next > 0 && `These are the first ${shown.length} of ${rows.length}. `),
-      element("button", { "data-toggle": next > 0 ? choices.extraRows + next : 0 },
-        next > 0 ? `Show ${next} more` : `Show only ${most}`))];
+      next > 0 ? toggle(`Show ${next} more`, { moreLocks: choices.moreLocks + ROWS_PER_CLICK })
+        : toggle(`Show only ${most}`, { moreLocks: 0 }))];
 }
 
 /** Returns up to `most` locks that have waiters and match the search, the longest wait first. */

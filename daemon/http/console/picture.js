@@ -2,10 +2,12 @@
 // holder the locks that it waits for. If the tree is too wide, it is drawn as an indented outline.
 
 import { element, lockAddress } from "./dom.js";
+import { shownName } from "./names.js";
 import { duration, isElection, visible, who } from "./words.js";
 
 // In pixels, for the font of console.css.
-const LETTER = 7.3;
+const FONT_SIZE = 12;
+const BOX_PADDING = 20; // left and right together
 const LINE = 15;
 const BOX_WIDTH = 216;
 const GAP = { x: 16, y: 30 };
@@ -38,7 +40,7 @@ function blockerBox(blocker, isLeader) {
 function lockBox(name, blockers, note = "lock", areLeaders = false) {
   const holding = blockers.filter((blocker) => blocker.kind !== "waiter");
   const shown = holding.length > 0 ? holding : blockers;
-  return { kind: "lock", title: name, note, address: lockAddress(name),
+  return { kind: "lock", title: shownName(name), note, address: lockAddress(name),
     below: some(shown, shown.length, "holder", (one) => blockerBox(one, areLeaders)) };
 }
 
@@ -49,14 +51,34 @@ function waiterBoxes(lock, most) {
   return some(lock.waiters, lock.waiterCount, kind, boxOf, most);
 }
 
+const ruler = document.createElement("canvas").getContext("2d");
+
+/** Characters differ in width even in a monospace font: CJK and emoji come from other fonts. */
+function wrapped(letters, width) {
+  const lines = [[]];
+  let used = 0;
+  for (const letter of letters) {
+    const needed = ruler.measureText(letter).width;
+    if (used > 0 && used + needed > width) {
+      lines.push([]);
+      used = 0;
+    }
+    lines.at(-1).push(letter);
+    used += needed;
+  }
+  return lines;
+}
+
 /** Wraps a title. A long one is cut in the middle, since both its host and its PID matter. */
 function linesOf(box, width) {
-  const perLine = Math.floor((width - 20) / LETTER);
-  const room = perLine * TITLE_LINES;
-  const letters = [...visible(box.title)];
-  if (letters.length > room) letters.splice(room - perLine, letters.length - room + 1, "…");
-  return Array.from({ length: Math.max(1, Math.ceil(letters.length / perLine)) },
-    (_, i) => letters.slice(i * perLine, (i + 1) * perLine).join(""));
+  const letters = visible(box.title).match(/[^]\p{M}*/gu) ?? [];
+  const lines = wrapped(letters, width - BOX_PADDING);
+  if (lines.length > TITLE_LINES) {
+    const [end] = wrapped([...letters].reverse(), width - BOX_PADDING);
+    lines.splice(TITLE_LINES - 1, Infinity, end.reverse());
+    lines.at(-2).splice(-1, 1, "…");
+  }
+  return lines.map((line) => line.join(""));
 }
 
 const heightOf = (box, width) => 29 + LINE * linesOf(box, width).length;
@@ -133,6 +155,7 @@ function asOutline(root, waiters, room) {
 
 /** Draws the diagram, in at most `room` pixels of width. */
 export function picture(lock, why, room) {
+  ruler.font = `${FONT_SIZE}px ${getComputedStyle(document.body).getPropertyValue("--mono")}`;
   const root = lockBox(lock.name, why.blockers,
     lock.capacity > 0 ? `semaphore, capacity ${lock.capacity}` : lock.kind, isElection(lock));
   const tree = asTree(root, waiterBoxes(lock, SIDE_BY_SIDE));

@@ -9,10 +9,11 @@ import { isElection, lockctl, who } from "./words.js";
 const HOLDS = 5;
 
 function offerFor(name, holder) {
+  const victim = holder.kept ? "the minimum hold" : who(holder);
   // Sanitize the owner: the client chooses its user and host, and the command is run in a terminal.
-  const victim = holder.kept ? "the minimum hold" : who(holder).replace(/[^\w@:./ -]/g, "?");
+  const reason = `stuck: ${victim.replace(/[^\w@:./ -]/g, "?")}`;
   return { token: holder.token, victim,
-    line: lockctl("release-force", name, "--token", holder.token, "--reason", `stuck: ${victim}`) };
+    line: lockctl("release-force", name, "--token", holder.token, "--reason", reason) };
 }
 
 function caution(offer, lock, why) {

@@ -4,13 +4,17 @@ const TIME_UNITS = [["d", 86400e3], ["h", 3600e3], ["m", 60e3], ["s", 1e3]];
 // Control and format characters, which include the bidirectional ones, and all spaces but U+0020.
 const INVISIBLE = /(?! )[\p{Cc}\p{Cf}\p{Z}]/gu;
 
-/** Escapes invisible characters in lockctl's notation: \x0a, \u202e, \U000e0041. */
-export const visible = (words) => words.replace(INVISIBLE, (letter) => {
+/** Spells one character in lockctl's notation: \x0a, \u202e, \U000e0041. */
+export function escaped(letter) {
   const code = letter.codePointAt(0);
   const hex = (digits) => code.toString(16).padStart(digits, "0");
   if (code < 0x80) return `\\x${hex(2)}`;
   return code <= 0xffff ? `\\u${hex(4)}` : `\\U${hex(8)}`;
-});
+}
+
+export const visible = (words) => words.replace(INVISIBLE, escaped);
+
+export const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 /** Formats a duration with at most two units: 350ms, 12s, 1h30m. */
 export function duration(ms) {

@@ -2,9 +2,7 @@
 
 import contextlib
 import http.client
-import http.server
 import json
-import math
 import re
 import subprocess
 import threading
@@ -13,62 +11,30 @@ import urllib.parse
 import pytest
 
 import pages
-from browser import Browser, is_installed, worker
-from cell import ROOT, binary, wait_for
+from browser import worker
+from cell import ROOT, wait_for
 from cell_fixtures import cell_fixture
+from console_page import (BACKSPACE, FILTER, MARKUP, NEEDS_CHROMIUM, browser_fixtures, names,
+                          proxy_to, rows, session_on, sort_by, too_wide, wait_names)
 from http_api import Api
 from secured import Ca, SecuredCell, flags
 from shell import Shell
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 
-pytestmark = pytest.mark.skipif(not is_installed(), reason="needs Chromium: ./dev test --all")
+pytestmark = NEEDS_CHROMIUM
 
 SOURCE = ROOT / "daemon/http/console"
-MARKUP = "<img src=x onerror=document.title=1>"
 SHELL_WORDS = "-it's \"$(touch ran)\" `touch ran` a/../b?c#d&e+f"
+TAB, COPY, PASTE = "\ue004", "\ue009c\ue000", "\ue009v\ue000"
 
-FILTER = "css selector", "input[name=filter]"
-BACKSPACE = "\ue003"
-
+chromium, browser = browser_fixtures()
 well = cell_fixture(nodes=3, scope="module")
 single = cell_fixture(nodes=1)
-
-
-@pytest.fixture(name="browser", scope="module")
-def fixture_browser():
-    with Browser() as browser:
-        yield browser
-
-
-@pytest.fixture(autouse=True)
-def blank_page(browser):
-    """The page of the test before asks a cell that is gone."""
-    browser.driver.get("about:blank")
-    browser.errors()
-    browser.show_as()
 
 
 def codes(browser):
     """Of the findings on the page, without the notes."""
     return sorted(browser.texts(".health b:not(.quiet) + code"))
-
-
-def rows(browser, title):
-    """The texts of the table cells in the section with this title, row by row."""
-    return browser.ask(f"""[...document.querySelectorAll('[data-key="{title}"] tbody tr')]
-        .map((row) => [...row.cells].map((each) => each.textContent))""")
-
-
-def names(browser, title="Held locks"):
-    return [row[0] for row in rows(browser, title)]
-
-
-def sort_by(browser, head):
-    browser.driver.find_element("xpath", f"//th/button[.='{head}']").click()
-
-
-def session_on(cell, host):
-    return Api(cell.nodes[1].address).open(owner={"host": host})
 
 
 def run_in_shell(line, cell, folder):
@@ -152,7 +118,7 @@ def test_the_first_page_lists_held_locks_and_filters_and_sorts_them(browser, sin
     field.clear()
     field.send_keys(MARKUP)
     assert rows(browser, "Held locks")[0][3] == f"{MARKUP} and 1 more"
-    browser.wait_text(f"No name or holder contains “{MARKUP}”.")
+    browser.wait_text(f"No key that you may see begins with “{MARKUP}”.")
     assert browser.texts("main img") == []
 
     browser.open(single.nodes[1].address, prefix="ledger")
@@ -264,6 +230,83 @@ def test_invisible_characters_are_escaped_and_the_command_frees_the_lock(browser
     browser.wait_text("The lock has no holder.")
 
 
+# Each name with how it is shown.
+LOOK_ALIKES = {
+    "aa/job": "aa/job", "aa/job ": r"aa/job\x20", " aa/job": r"\x20aa/job",
+    r"aa/job\x20": r"aa/job\x5cx20", "aa/j b": "aa/j b", "aa/j  b": r"aa/j\x20\x20b",
+    "aa/j\u043eb": r"aa/j\u043eb", "\u0430\u0430/job": r"\u0430\u0430/job",
+    "aa/\uff4aob": r"aa/\uff4aob", "aa\u2215job": r"aa\u2215job", "aa/job\ufe0f": r"aa/job\ufe0f",
+    "aa/job\u3164": r"aa/job\u3164", "caf\u00e9": "caf\u00e9", "cafe\u0301": r"cafe\u0301",
+    "\uac00": "\uac00", "\u1100\u1161": r"\u1100\u1161",
+    "東京server/счёт/😀": "東京server/счёт/😀"}
+
+
+def test_different_names_look_different(browser, single):
+    session = session_on(single, "holder")
+    session.acquire(*LOOK_ALIKES).ok()
+    session.post("txn", then=[["put", name, ""] for name in LOOK_ALIKES]).ok()
+    for query, title in ({}, "Held locks"), ({"keys": ""}, "Keys"):
+        browser.open(single.nodes[1].address, **query)
+        browser.wait_text("aa/job")
+        assert sorted(names(browser, title)) == sorted(LOOK_ALIKES.values())
+    browser.open(single.nodes[1].address, filter=r"\x20aa")
+    wait_names(browser, [r"\x20aa/job"], "Keys")
+    assert names(browser) == [r"\x20aa/job"]
+    session_on(single, "waiter").queue("aa/job ")
+    browser.open(single.nodes[1].address, lock="aa/job ")
+    browser.wait_text("Who waits for whom")
+    assert set(browser.texts(".name, .picture .lock title")) == {r"aa/job\x20"}
+    assert browser.driver.title.startswith(r"aa/job\x20")
+
+
+def test_the_parts_of_a_name_run_from_left_to_right(browser, single):
+    session_on(single, "holder").acquire("a/\u05d0", "\u05d0/a", "1\u05d0", "\u05d01").ok()
+    browser.open(single.nodes[1].address)
+    browser.wait_text("Held locks")
+    is_leftmost = browser.ask("""[...document.querySelectorAll('[data-key="Held locks"] .name')]
+        .map((name) => [name.textContent, name.querySelector("span").getBoundingClientRect().x
+                                          === name.getBoundingClientRect().x])""")
+    assert dict(is_leftmost) == {"a/\u05d0": False, "\u05d0/a": True, "1\u05d0": False,
+                                 "\u05d01": True}
+
+
+def test_a_command_is_reached_and_copied_with_the_keyboard(browser, single):
+    session_on(single, "holder").hold("ledger")
+    browser.open(single.nodes[1].address, lock="ledger")
+    browser.wait_text("If it is stuck")
+    (force,) = browser.texts(".offer .command")
+    for _ in range(30):
+        browser.driver.switch_to.active_element.send_keys(TAB)
+        if browser.ask("document.activeElement.textContent") == force:
+            break
+    browser.wait_refresh()
+    browser.driver.switch_to.active_element.send_keys(COPY)
+    browser.driver.find_element(*FILTER).send_keys(PASTE)
+    assert browser.driver.find_element(*FILTER).get_property("value") == force
+
+
+@pytest.mark.parametrize("width", [1100, 360])
+def test_long_cjk_names_fit_their_boxes(browser, single, width):
+    name = "請求書/" + "月末締め処理" * 25
+    session_on(single, "東京第一データセンター" * 5).hold(name)
+    session_on(single, "🚀" * 40).queue(name)
+    browser.show_as(width=width)
+    browser.open(single.nodes[1].address, lock=name)
+    browser.wait_text("Who waits for whom")
+    assert browser.ask("""[...document.querySelectorAll(".picture text")].filter((line) => (
+        line.getBBox().width > line.parentNode.querySelector("rect").getBBox().width - 10))
+        .map((line) => line.textContent)""") == []
+    assert browser.ask("document.documentElement.scrollWidth") <= width
+
+
+def test_an_election_without_standbys_shows_its_value(browser, single):
+    session_on(single, "first").hold({"name": "scheduler", "kind": "election"}, value="app-1:8080")
+    for query in {}, {"prefix": ""}, {"lock": "scheduler"}:
+        browser.open(single.nodes[1].address, **query)
+        browser.wait_text("scheduler")
+        assert "app-1:8080" in "".join(browser.texts('section:not([data-key="Recent events"])'))
+
+
 def test_a_long_election_value_is_cut(browser, single):
     election = {"name": "scheduler", "kind": "election"}
     Api(single.nodes[1].address).open().hold(election, value="v\n" * 30_000)
@@ -278,12 +321,15 @@ def test_every_command_on_every_page_runs(browser, cell, tmp_path):
     cell.wait_leader()
     for change in (("acquire", "gpus", "--capacity", "4", "--permits", "2", "--ttl", "1h"),
                    ("semaphore", "set", "gpus", "--capacity", "6", "--reason", "two more"),
+                   ("key", "put", "--", "-config", "fast"),
                    ("drain", "old/", "--reason", "moving"),
                    ("quota", "set", "--prefix", "ci/", "--locks", "9", "--reason", "shared")):
         assert (done := cell.lockctl(*change)).returncode == 0, done.stderr
     verbs = set()
     for query, words in (({}, "two more"), ({"prefix": ""}, "gpus (capacity 6)"),
                          ({"prefix": "-g"}, "none that you may see"),
+                         ({"keys": ""}, "Loaded 1 key,"), ({"filter": "-c"}, "-config"),
+                         ({"key": "-config"}, "The key is permanent"),
                          ({"lock": "gpus"}, "A semaphore with a capacity of 6.")):
         browser.open(cell.nodes[1].address, **query)
         browser.wait_text(words)
@@ -336,143 +382,9 @@ def test_a_phone_shows_the_whole_chain_behind_a_long_queue(browser, well):
         browser.wait_text("20 more")
         drawn = "".join(browser.texts(".picture text"))
         assert re.search(f"accounts.*closing{domain}.*tables.*migration{domain}", drawn)
-        assert browser.ask("""[...document.querySelectorAll("main *")].filter((each) => (
-            each.getBoundingClientRect().right > 360)).map((each) => each.outerHTML)""") == []
+        assert too_wide(browser) == []
         assert browser.ask("document.querySelector('.picture text').getBoundingClientRect().height"
                            ) >= 12, "the picture is not shrunk"
-
-
-def check_cost_of_refreshes(browser, routes, most_bytes):
-    """Each refresh has requested each route once, and nothing else but a few pages of events."""
-    everything = browser.requests()
-    asked = [each for each in everything if not each[0].startswith("events?")]
-    assert [route.partition("?")[0] for route, _ in asked] == (routes * len(asked))[:len(asked)]
-    assert sum(size for _, size in asked[:len(routes)]) < most_bytes
-    refreshes = math.ceil(len(asked) / len(routes))
-    assert refreshes <= 1 + browser.ask("performance.now()") / 2000
-    assert len(everything) - len(asked) <= 6 + refreshes
-
-
-def search(browser, words):
-    field = browser.driver.find_element(*FILTER)
-    field.clear()
-    field.send_keys(words)
-
-
-def wait_names(browser, wanted, title="Held locks"):
-    wait_for(lambda: names(browser, title) == wanted, lambda: browser.texts("main"), 60, 0.2)
-
-
-def pages_loaded(browser):
-    """The number of requests with which the page has loaded or searched all locks."""
-    return sum(route.startswith("locks?") and route.endswith("limit=1000")
-               for route, _ in browser.requests())
-
-
-def hold_many(cell, host, locks):
-    session = session_on(cell, host)
-    for at in range(0, len(locks), 64):
-        session.acquire(*locks[at:at + 64]).ok()
-
-
-def test_a_search_or_a_sort_loads_all_locks_once(browser, single):
-    session_on(single, "old-host").hold("zz/oldest")
-    hold_many(single, "crowd", [f"accounts/{i}" for i in range(2000)])
-    hold_many(single, "web-7", [f"accounts/{i}/x" for i in range(0, 2000, 8)])
-    session_on(single, "reporter").hold("reports/nightly")
-    browser.open(single.nodes[1].address)
-    browser.wait_text("The cell has 2252 locks.", "Only the first 100 locks")
-    assert len(browser.texts("input")) == 1 and pages_loaded(browser) == 0
-
-    search(browser, "reports/nightly\n")
-    wait_names(browser, ["reports/nightly"])
-    assert "incomplete" not in browser.wait_text("Loaded 2252 locks")
-    search(browser, "WEB-7")
-    browser.wait_text("These are the first 20 of 250.")
-    search(browser, "/")
-    browser.driver.find_element("css selector", "[data-toggle]").click()
-    browser.wait_text("These are the first 1020 of 2252.")
-    sort_by(browser, "Held for")
-    assert names(browser)[0] == "zz/oldest"
-
-    session_on(single, "late").hold("reports/weekly")
-    search(browser, "reports/")
-    browser.wait_refresh()
-    assert names(browser) == ["reports/nightly"] and pages_loaded(browser) == 3
-    browser.driver.find_element("xpath", "//button[.='Refresh']").click()
-    wait_names(browser, ["reports/nightly", "reports/weekly"])
-    assert pages_loaded(browser) == 6
-    browser.check_readable()
-
-    session_on(single, "later").hold("reports/yearly")
-    browser.ask("((now) => { Date.now = () => now() + 3600e3; })(Date.now)")
-    search(browser, "yearly")  # an hour later
-    wait_names(browser, ["reports/yearly"])
-
-    browser.open(single.nodes[1].address, prefix="accounts/", sort="-name")
-    browser.wait_text("Loaded 2250 locks")
-    assert names(browser, "Locks that begin with accounts/")[0] == "accounts/1999"
-    browser.open(single.nodes[1].address, lock="zz/oldest")
-    search(browser, "nightly\n")
-    wait_names(browser, ["reports/nightly"], "All locks")
-    assert browser.errors() == []
-
-
-def test_of_100_000_locks_it_fetches_a_bounded_number_and_finds_an_old_hold(browser, cell):
-    cell.wait_leader()
-    assert cell.lockctl("run", "long-ago", "--", "true").returncode == 0
-    subprocess.run([binary("tests/bench/fill_leases"), cell.endpoints, "100", "1000"], check=True)
-    with worker(cell, "holder", "wanted"), worker(cell, "waiter", "wanted"):
-        for query, title, loaded, shown, routes in (
-                ({}, "Held locks", 100, 20, ["status", "whoami", "waits", "locks", "policies"]),
-                ({"prefix": ""}, "All locks", 500, 100, ["status", "whoami", "locks"])):
-            browser.open(cell.nodes[1].address, **query)
-            browser.wait_text(f"These are the first {shown} of {loaded}.",
-                              f"This list is incomplete. Only the first {loaded} locks")
-            assert len(names(browser, title)) == shown
-            assert max(size for _, size in browser.requests()) < 300_000
-            browser.driver.find_element("css selector", "[data-toggle]").click()
-            assert len(names(browser, title)) == loaded
-            browser.wait_refresh()
-            check_cost_of_refreshes(browser, routes, most_bytes=600 * loaded)
-        browser.open(cell.nodes[1].address, prefix="", filter="wanted")
-        browser.wait_text("This list is incomplete. Only the first 50000 locks by name are loaded, "
-                          "and those that begin with “wanted”.")
-        assert names(browser, "All locks") == ["wanted"] and pages_loaded(browser) == 50 + 1
-        search(browser, "anted")
-        browser.wait_text("No name or holder among those loaded contains “anted”.")
-        browser.open(cell.nodes[1].address, lock="long-ago")
-        browser.wait_text("The lock has no holder.", "released")
-        assert browser.errors() == []
-
-
-@contextlib.contextmanager
-def proxy_to(node, intercept):
-    """Forwards each request, unless intercept(path) returns a status and a body."""
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def forward(self):
-            with contextlib.closing(http.client.HTTPConnection(node.address, timeout=30)) as link:
-                link.request("GET", self.path)
-                response = link.getresponse()
-                return response.status, response.read(), response.getheader("Content-Type")
-
-        def do_GET(self):
-            own = intercept(self.path)
-            status, body, kind = (*own, "text/html") if own else self.forward()
-            self.send_response(status)
-            self.send_header("Content-Type", kind)
-            self.end_headers()
-            self.wfile.write(body)
-
-        def log_message(self, *_):
-            pass
-
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
 
 
 @pytest.mark.parametrize("status, body", [
@@ -487,27 +399,6 @@ def test_it_shows_the_status_of_a_proxys_own_response(browser, well, status, bod
         browser.wait_text(f"responded with HTTP {status}", "Open a node directly.")
         outage.clear()
         browser.wait_text("The cell is well.")
-
-
-def test_it_shows_the_progress_of_loading_and_a_failure(browser, single):
-    hold_many(single, "crowd", [f"accounts/{i}" for i in range(1100)])
-    is_failing, may_respond = threading.Event(), threading.Event()
-
-    def fail_second_page(path):
-        if "after=accounts" in path and is_failing.is_set():
-            may_respond.wait(60)
-            return 502, b""
-        return None
-
-    is_failing.set()
-    with proxy_to(single.nodes[1], fail_second_page) as address:
-        browser.open(address, filter="accounts/999")
-        browser.wait_text("Loading the locks: 1000 of 1100", "among those loaded")
-        may_respond.set()
-        browser.wait_text("This list is incomplete. Loading failed:", "HTTP 502")
-        is_failing.clear()
-        browser.driver.find_element("xpath", "//button[.='Refresh']").click()
-        wait_names(browser, ["accounts/999"])
 
 
 def test_it_shows_an_elections_value_and_each_holders_ttl(browser, single):
