@@ -177,7 +177,7 @@ def test_a_registration_returns_with_a_value_whose_outcome_is_unknown(client, ga
     else:
         if outcome == "session gone":
             store.api.send("DELETE", f"/v1/sessions/{session}").ok()
-            gateway.pass_all()
+            delay.end()
         else:
             gateway.rule = lambda *_: UNAVAILABLE
         assert write.reply().kind == "lost"
