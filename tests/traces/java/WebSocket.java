@@ -19,6 +19,7 @@ final class WebSocket {
   static final List<Listener> LISTENERS = new ArrayList<>();
 
   private final int stream = LISTENERS.size();
+  private final long dialedAtMs = Clock.nowMs();
   private boolean isClosed;
 
   WebSocket(Endpoint.Target target, SSLContext context, Listener listener) {
@@ -30,6 +31,10 @@ final class WebSocket {
     if (!isClosed) {
       Player.report("send", Map.of("stream", stream, "message", message));
     }
+  }
+
+  long waitedMs() {
+    return Clock.nowMs() - dialedAtMs;
   }
 
   void close() {

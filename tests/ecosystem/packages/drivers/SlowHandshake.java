@@ -15,8 +15,10 @@ final class SlowHandshake extends SecureRandom {
 
   @Override
   public void nextBytes(byte[] bytes) {
-    HAS_BLOCKED.complete(null);
-    new CompletableFuture<Void>().join();
+    if (Thread.currentThread().isDaemon()) { // SSLContext.init calls this on the main thread too
+      HAS_BLOCKED.complete(null);
+      new CompletableFuture<Void>().join();
+    }
   }
 
   /** Takes a node's HOST:PORT, and the name of a lock. */

@@ -123,7 +123,11 @@ final class Address {
     Rule rule = dialRule(needs);
     limitDials(rule.limit);
     List<Stream> dials = dials();
-    if (rule.limit == 1 && dials.size() == 1 || !set.isDue(nowMs, pauseFromMs + rule.pauseMs)) {
+    // A cold JVM can need seconds for a dial, and another dial would only slow it down.
+    long delayMs = dials.isEmpty() || latest != Event.DIAL_STARTED ? 0
+        : dials.get(dials.size() - 1).localDelayMs(nowMs);
+    if (rule.limit == 1 && dials.size() == 1
+        || !set.isDue(nowMs, pauseFromMs + rule.pauseMs + delayMs)) {
       return;
     }
     if (dials.size() == rule.limit) {
@@ -219,13 +223,6 @@ final class Address {
     failedAtMs = nowMs;
     failures++;
     duplicates = 0;
-  }
-
-  /** Returns true if that makes the address's dials quick again. */
-  boolean resetHandshakes() {
-    boolean wasSlow = handshakes >= QUICK_DIALS;
-    handshakes = 0;
-    return wasSlow;
   }
 
   /** Records for error messages why the address is of no use. */

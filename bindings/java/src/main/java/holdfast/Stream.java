@@ -77,6 +77,11 @@ final class Stream implements WebSocket.Listener {
     return phase == Phase.DIALING || phase == Phase.HANDSHAKING;
   }
 
+  /** Returns for how long a dial has been held up by this process, and not by its node. */
+  long localDelayMs(long nowMs) {
+    return max(nowMs - dialedAtMs - connection.waitedMs(), 0);
+  }
+
   boolean takesRequests() {
     return phase == Phase.SERVING || phase == Phase.RETIRING;
   }
@@ -97,17 +102,19 @@ final class Stream implements WebSocket.Listener {
   }
 
   Attempt send(long nowMs, Request.Message message, Consumer<Outcome> finish) {
-    var attempt = new Attempt(this, ++lastId, nowMs, uploadMs, message, finish);
-    pending.put(attempt.id, attempt);
-    uploadMs += attempt.uploadMs;
-    write(nowMs, attempt.id + " " + message.line() + "\n" + message.body());
-    set.reviewBy(attempt.expectedAtMs + set.patienceMs / 2);
+    long ownUploadMs = Pace.uploadMs(message.bodyBytes());
+    uploadMs += ownUploadMs;
+    var attempt = new Attempt(this, ++lastId, nowMs, message.waitMs(), ownUploadMs,
+        nowMs + message.waitMs() + uploadMs, finish);
+    pending.put(attempt.id(), attempt);
+    write(nowMs, attempt.id() + " " + message.line() + "\n" + message.body());
+    set.reviewBy(attempt.expectedAtMs() + set.patienceMs / 2);
     return attempt;
   }
 
   /** Tells the node that it needn't respond. The request may still take effect. */
   void cancel(long nowMs, Attempt attempt) {
-    write(nowMs, attempt.id + " CANCEL\n");
+    write(nowMs, attempt.id() + " CANCEL\n");
     forget(attempt);
   }
 
@@ -125,8 +132,8 @@ final class Stream implements WebSocket.Listener {
   }
 
   private void forget(Attempt attempt) {
-    pending.remove(attempt.id);
-    uploadMs -= attempt.uploadMs;
+    pending.remove(attempt.id());
+    uploadMs -= attempt.uploadMs();
     if (phase == Phase.DRAINING) {
       drain();
     }
@@ -155,9 +162,9 @@ final class Stream implements WebSocket.Listener {
 
   private void checkResponses(long nowMs) {
     long pingAtMs = sentAtMs + PING_IDLE_AFTER_MS;
+    long expectedAtMs =
+        pending.values().stream().mapToLong(Attempt::expectedAtMs).min().orElse(NEVER);
     if (!pending.isEmpty()) {
-      long expectedAtMs =
-          pending.values().stream().mapToLong(each -> each.expectedAtMs).min().orElseThrow();
       long intervalMs =
           max(allowanceMs(), min(heardAtMs - expectedAtMs, MAX_PATIENCES * set.patienceMs));
       pingAtMs = min(pingAtMs, max(expectedAtMs, heardAtMs) + intervalMs);
@@ -167,6 +174,10 @@ final class Stream implements WebSocket.Listener {
     }
     if (pingedAtMs == NEVER && set.isDue(nowMs, pingAtMs)) {
       ping(nowMs);
+      if (nowMs > expectedAtMs) { // errors name this node, even if it responds to pings
+        set.explainAddresses(nowMs);
+        set.cell.outage.noteSilence(address.target);
+      }
     } else if (health != Health.SILENT && set.isDue(nowMs, pingedAtMs + allowanceMs())) {
       health = Health.SILENT;
       set.streams.forEach(other -> other.ping(nowMs)); // a firewall may have dropped them all
@@ -184,14 +195,12 @@ final class Stream implements WebSocket.Listener {
 
   /** Records a recovery, so that the next fault meets quick dials. True if it needs a review. */
   boolean noteUsable(long nowMs) {
-    boolean needsReview = isStuck;
-    for (Address each : set.addresses) {
-      needsReview |= each.resetHandshakes();
-    }
-    isStuck = false;
-    progressAtMs = nowMs;
+    set.addresses.forEach(each -> each.handshakes = 0);
     address.failures = 0;
-    return needsReview;
+    progressAtMs = nowMs;
+    boolean wasStuck = isStuck;
+    isStuck = false;
+    return wasStuck;
   }
 
   void noteUnusable(long nowMs) {
@@ -244,7 +253,7 @@ final class Stream implements WebSocket.Listener {
     if (wasInUse && set.isNeedy()) { // otherwise the failure explains no caller's wait
       set.cell.noteFailure(address.target, error);
     }
-    pending.values().forEach(each -> each.finish.accept(new Outcome(each, 0, "", "", error)));
+    pending.values().forEach(each -> each.finish().accept(new Outcome(each, 0, "", "", error)));
     pending.clear();
     uploadMs = 0;
   }
@@ -313,12 +322,12 @@ final class Stream implements WebSocket.Listener {
     if (id == 0) {
       receiveState(nowMs, body);
     } else if (attempt != null) {
-      if (attempt.waitMs <= Pace.SHORT_WAIT_MS) {
-        responseTimeMs = max(0, nowMs - attempt.sentMs - attempt.waitMs);
+      if (attempt.waitMs() <= Pace.SHORT_WAIT_MS) {
+        responseTimeMs = max(0, nowMs - attempt.sentMs() - attempt.waitMs());
       }
       forget(attempt);
       int status = Integer.parseInt(line.group(2));
-      attempt.finish.accept(new Outcome(attempt, status, body, state.cell(), null));
+      attempt.finish().accept(new Outcome(attempt, status, body, state.cell(), null));
     }
   }
 

@@ -36,6 +36,9 @@ final class WebSocket {
     void onFailure(Throwable error);
   }
 
+  /** The time spent waiting for the peer: earlierMs, plus the time from sinceMs until now. */
+  private record Wait(long earlierMs, long sinceMs) {}
+
   private interface Step {
     void run() throws IOException;
   }
@@ -43,6 +46,7 @@ final class WebSocket {
   private final Listener listener;
   private final Queue<String> outbox = new ConcurrentLinkedQueue<>();
   private final AtomicBoolean isFlushQueued = new AtomicBoolean();
+  private volatile Wait wait = new Wait(0, Pace.NEVER);
   private Poller poller; // null if it couldn't start
   private boolean isClosed;
 
@@ -54,6 +58,7 @@ final class WebSocket {
   private SocketChannel channel;
   private SelectionKey key;
   private boolean isUpgraded;
+  private boolean hasReceived; // a message
 
   /** Starts to connect. The context is null for plaintext. */
   WebSocket(Endpoint.Target target, SSLContext context, Listener listener) {
@@ -86,6 +91,21 @@ final class WebSocket {
     isClosed = true;
   }
 
+  /**
+   * Returns how long it has waited for its peer before the first message. The rest of that time was
+   * spent in this process.
+   */
+  long waitedMs() {
+    Wait seen = wait;
+    return seen.earlierMs + Math.max(Clock.nowMs() - seen.sinceMs, 0);
+  }
+
+  private void setWaiting(boolean isWaiting) {
+    if (!hasReceived) {
+      wait = new Wait(waitedMs(), isWaiting ? Clock.nowMs() : Pace.NEVER);
+    }
+  }
+
   private void connect(Endpoint.Target target) throws IOException {
     if (target.address().isEmpty()) {
       throw new UnknownHostException("can't resolve " + target.endpoint().tlsHost());
@@ -96,22 +116,26 @@ final class WebSocket {
     channel.setOption(StandardSocketOptions.TCP_NODELAY, true);
     key = poller.register(channel, () -> guard(this::onReady));
     // The address is a literal, so this needs no DNS lookup.
-    if (channel.connect(new InetSocketAddress(target.address(), target.endpoint().port()))) {
-      onConnected();
-    }
+    channel.connect(new InetSocketAddress(target.address(), target.endpoint().port()));
+    finishConnect();
   }
 
   private void onReady() throws IOException {
+    setWaiting(false);
     if (channel.isConnected()) {
       read();
-    } else if (channel.finishConnect()) {
-      onConnected();
+    } else {
+      finishConnect();
     }
   }
 
-  private void onConnected() throws IOException {
-    report(listener::onConnected);
-    process(0);
+  private void finishConnect() throws IOException {
+    if (channel.finishConnect()) {
+      report(listener::onConnected);
+      process(0);
+    } else {
+      setWaiting(true);
+    }
   }
 
   private void read() throws IOException {
@@ -150,6 +174,7 @@ final class WebSocket {
       var messages = new ArrayList<String>();
       try {
         frames.read(messages);
+        hasReceived |= !messages.isEmpty();
       } finally { // a close frame may follow the last responses
         report(() -> listener.onInput(messages));
       }
@@ -158,6 +183,7 @@ final class WebSocket {
       throw new EOFException("the connection was closed");
     }
     write();
+    setWaiting(true);
   }
 
   private void flush() throws IOException {
