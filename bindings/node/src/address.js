@@ -186,4 +186,4 @@ class Address {
   }
 }
 
-module.exports = { Address, LONGEST_PAUSE_MS, QUICK_DIALS };
+module.exports = { Address, LONGEST_PAUSE_MS };

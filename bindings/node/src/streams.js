@@ -3,8 +3,9 @@
 "use strict";
 
 const { setImmediate } = require("node:timers");
-const { Address, QUICK_DIALS } = require("./address.js");
+const { Address } = require("./address.js");
 const { Alarm } = require("./alarm.js");
+const { NO_CELL } = require("./answer.js");
 const { now } = require("./clock.js");
 const { keepAlive } = require("./keep_alive.js");
 const { Health } = require("./stream.js");
@@ -124,17 +125,13 @@ class Streams {
    * @param {Stream} [winner] the stream of its usable response
    */
   leave(race, at, winner) {
-    let needsReview = this._races.size === 1 && this.isNeedy();
+    const needsReview = winner?.isStuck || (this._races.size === 1 && this.isNeedy());
     this._races.delete(race);
     this._usedAt = at;
     if (!race.request.isRenewal && --this._callers === 0) this._keepAlive(false);
     if (winner) { // the cell has recovered, so the next fault must meet quick dials
-      if (winner.isStuck) needsReview = true;
       [winner.isStuck, winner.progressAt, winner.address.failures] = [false, at, 0];
-      for (const address of this.addresses) {
-        if (address.handshakes >= QUICK_DIALS) needsReview = true;
-        address.handshakes = 0;
-      }
+      for (const address of this.addresses) address.handshakes = 0;
     }
     if (needsReview) this.review(at);
   }
@@ -236,7 +233,7 @@ class Streams {
   /** @returns {import("./address.js").Demand} */
   _demand() {
     const states = this.streams
-      .filter((stream) => stream.takesRequests() && stream.state.node !== 0)
+      .filter((stream) => stream.takesRequests() && stream.state.cell !== NO_CELL)
       .map(({ state }) => state);
     const nodes = new Set(states.map(({ node }) => node));
     const members = Math.max(0, ...states.map((state) => state.members));
