@@ -188,3 +188,22 @@ def test_a_lost_majority_is_left_behind_by_force(cell):
     cell.start(other)
     wait_refused(cell, by=left, i=other, old_cell=old_cell)
     assert cell.lockctl("held", "kept", endpoints=endpoints).returncode == 0
+
+
+def test_restored_files_in_a_subdirectory_start_no_empty_cell():
+    with Cell(nodes=1) as cell:
+        node = cell.nodes[1]
+        before = token_of(cell, "a")
+        backup = cell.save_backup()
+        cell.kill(1)
+        cell.wipe(1)
+        node.data_dir.mkdir()
+        restore(cell, backup, node.data_dir / "new", "--cluster", cell.founders)
+        cell.start(1)
+        assert cell.wait_exit(1) == 78 and node.logged("move the files of")
+        node.clear_log()
+        for file in (node.data_dir / "new").iterdir():
+            file.rename(node.data_dir / file.name)
+        cell.start(1)
+        cell.wait_leader()
+        assert token_of(cell, "a") > before
