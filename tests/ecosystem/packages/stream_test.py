@@ -3,9 +3,9 @@
 The scenarios that take long run all three clients at once.
 """
 
-import concurrent.futures
 import json
 import sys
+import time
 
 import pytest
 
@@ -25,9 +25,9 @@ FEW_DESCRIPTORS = ["prlimit", "--nofile=64"]
 
 
 def keep_their_locks(grants, seconds):
-    concurrent.futures.wait([grant.lost for grant in grants], seconds,
-                            concurrent.futures.FIRST_COMPLETED)
-    lost = [grant for grant in grants if not grant.held()]
+    time.sleep(max(0, seconds))  # a lost grant stays lost
+    calls = [grant.call("held") for grant in grants]
+    lost = [call for call in calls if call.ok() != "true"]
     assert not lost, (len(lost), lost[0].driver)
 
 
@@ -181,6 +181,6 @@ def test_renewals_do_not_queue_behind_writes_on_a_slow_link(connect_all, gateway
     assert all(grant.token for grant in grants.values())
     for gateway in gateways.values():
         gateway.link = SlowLink(2_000_000 / 8)
-    for write in [grant.put(key, bytes(11_000)) for key, grant in grants.items()]:
+    for write in [grant.put(key, b"a" * 11_000) for key, grant in grants.items()]:
         write.ok()
     keep_their_locks(grants.values(), 0)
