@@ -80,7 +80,7 @@ type stream struct {
 	sentAt, heardAt     time.Duration
 	pingedAt            time.Duration // 0 unless a ping is pending
 	progressAt          time.Duration // of the latest usable response or change of state
-	failedAt            time.Duration // of the latest failed attempt
+	failedAt            time.Duration // of the latest failed attempt, or when it became stuck
 	responseTime        time.Duration // the latest one, except those of long polls
 
 	pending map[uint64]*attempt
@@ -172,14 +172,18 @@ func (s *stream) checkTimes(at time.Duration) {
 	if s.isDial() {
 		return
 	}
+	// A stuck stream gets no request that could clear it, but the client may need it later.
+	if s.isStuck && set.isDue(at, s.failedAt+maxPatiences*set.patience) && len(s.pending) == 0 {
+		s.isStuck = false
+	}
 	pingAt, expectedAt := s.sentAt+pingIdleAfter, s.firstExpectedAt()
 	if expectedAt != 0 {
 		interval := longer(s.allowance(), shorter(s.heardAt-expectedAt, maxPatiences*set.patience))
 		pingAt = shorter(pingAt, longer(expectedAt, s.heardAt)+interval)
 		// In the second set, a response may be late only because it is large.
-		if !s.leads() && set != set.cell.bulk &&
+		if !s.leads() && !s.isStuck && set != set.cell.bulk &&
 			set.isDue(at, longer(expectedAt, s.progressAt)+2*s.allowance()) {
-			s.isStuck = true
+			s.isStuck, s.failedAt = true, at
 		}
 	}
 	if s.pingedAt == 0 && set.isDue(at, pingAt) {
