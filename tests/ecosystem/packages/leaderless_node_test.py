@@ -7,9 +7,10 @@ import pytest
 
 import network
 from balancers import balancer
-from cell import Loopback, wait_for
-from driver import Driver
+from cell import Loopback
+from driver import LANGUAGES, Driver
 from gateway import UNAVAILABLE, Gateway
+from http_api import apis
 from outages_test import wait_ready
 from secured import Ca, SecuredCell, variables
 
@@ -22,7 +23,7 @@ SETUPS = [(kind, *rest) for kind in ("nginx", "haproxy")
 
 @pytest.fixture(name="programs")
 def fixture_programs(commands):
-    return {language: commands(language)[0] for language in ("go", "node", "java")}
+    return {language: commands(language)[0] for language in LANGUAGES}
 
 
 def start_cell(stack, directory, tls, net):
@@ -72,68 +73,53 @@ def test_calls_succeed_while_a_new_host_waits_to_join(programs, stack, tmp_path,
 
 
 class StickyBalancer:
-    """Makes a gateway reject requests slowly: on the connections in `cut_off`, or on all."""
+    """A gateway whose streams lead to a follower, until cut_off() leaves that one behind."""
 
-    def __init__(self, gateway):
-        self.cut_off, self.is_outage = set(), False
-        self.rejected = []  # the connection of each rejected request
-        self.gateway, gateway.rule = gateway, self.rule
+    def __init__(self, cell, stack):
+        self._leader, *_, follower = (api.address for api in apis(cell))
+        self.gateway = stack.enter_context(Gateway(follower))
+        self.gateway.rule = self._rule
+        self._cut_off, self._is_outage = set(), False
 
-    def rule(self, _, forward):
-        connection = self.gateway.serving.connection
-        if not self.is_outage and connection not in self.cut_off:
+    def set_outage(self, is_outage):
+        self._is_outage = is_outage
+        self.gateway.set_state(**{"leader": 0} if is_outage else {})
+
+    def cut_off(self, is_noticed=True):
+        """The follower rejects requests from now on, and new streams lead to the leader."""
+        self.gateway.node = self._leader
+        self._cut_off = set(self.gateway.connections)
+        for stream in self._cut_off if is_noticed else ():
+            stream.set_state(leader=0)
+
+    def _rule(self, _, forward):
+        if not self._is_outage and self.gateway.serving.connection not in self._cut_off:
             return forward()
         time.sleep(REJECTS_AFTER_S)
-        self.rejected.append(connection)
         return UNAVAILABLE
 
 
-@pytest.fixture(name="sticky")
-def fixture_sticky(api, stack):
-    return StickyBalancer(stack.enter_context(Gateway(api.address, names_cell=True)))
-
-
-def test_a_connection_to_a_cut_off_node_is_not_reused(start, sticky, name):
+@pytest.mark.parametrize("is_noticed", [True, False], ids=["knows no leader", "names a leader"])
+def test_a_client_leaves_a_stream_to_a_cut_off_node(start, cell, stack, name, is_noticed):
+    sticky = StickyBalancer(cell, stack)
     client = start(sticky.gateway.address)
     client.call("describe", name=name).ok()
-    sticky.cut_off = set(sticky.gateway.connections)
-    # With these other responses, an overdue attempt doesn't make the client close its pool.
-    until = time.monotonic() + 3 * REJECTS_AFTER_S
-    while time.monotonic() < until:
-        client.call("describe", name=name)
-        time.sleep(0.1)
-    assert sticky.rejected and len(sticky.rejected) == len(set(sticky.rejected))
-
-
-def test_connections_are_reused_in_a_real_outage(start, sticky, name):
-    gateway, sticky.is_outage = sticky.gateway, True
-    client = start(gateway.address)
-    call = client.lock(name, ttl=600_000)
-    wait_for(lambda: gateway.steps, "an attempt arrives")
-    call.cancel()
-    wait_for(lambda: len(sticky.rejected) == len(gateway.steps), "all attempts are rejected")
-    time.sleep(1)  # for the client to close the connection, if it is going to
-    sticky.is_outage = False
+    sticky.cut_off(is_noticed)
     client.call("describe", name=name).ok()
-    assert any("/v1/lock" in gateway.last_paths[connection] for connection in sticky.rejected)
+    client.hold(name, timeout=20_000).release().ok()
 
 
-@pytest.mark.parametrize("pause_s", [0.3, 60], ids=["many calls", "one call"])
-def test_a_client_leaves_a_node_that_stays_cut_off_after_an_outage(programs, api, stack, pause_s):
-    """All its pooled connections lead there. By the outage's end, a 503 arrives before the retry
-    delay is over."""
-    balancers, clients, calls = {}, {}, {language: [] for language in programs}
+def test_a_client_leaves_a_node_that_stays_cut_off_after_an_outage(programs, cell, stack):
+    """By the outage's end, all its streams lead there, and it has stopped dialling quickly."""
+    balancers, calls = [], {}
     for language, program in programs.items():
-        gateway = stack.enter_context(Gateway(api.address, names_cell=True))
-        balancers[language] = StickyBalancer(gateway)
-        balancers[language].is_outage = True
-        clients[language] = stack.enter_context(Driver(program, gateway.address))
-    until = time.monotonic() + 4 * REJECTS_AFTER_S
-    while (left_s := until - time.monotonic()) > 0:
-        for language, client in clients.items():
-            calls[language].append(client.call("describe", name="any"))
-        time.sleep(min(pause_s, left_s))
-    for sticky in balancers.values():
-        sticky.cut_off, sticky.is_outage = set(sticky.gateway.connections), False
-    assert {language: each[0].reply().kind for language, each in calls.items()} == dict.fromkeys(
+        balancers.append(sticky := StickyBalancer(cell, stack))
+        sticky.set_outage(True)
+        client = stack.enter_context(Driver(program, sticky.gateway.address))
+        calls[language] = client.call("describe", name="any")
+    time.sleep(4 * REJECTS_AFTER_S)
+    for sticky in balancers:
+        sticky.cut_off()
+        sticky.set_outage(False)
+    assert {language: call.reply().kind for language, call in calls.items()} == dict.fromkeys(
         programs, "ok")
