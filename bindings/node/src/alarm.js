@@ -18,7 +18,9 @@ class Alarm {
 
   /** @param {number} time is ignored if the alarm will ring earlier */
   ringBy(time) {
-    const at = Math.min(time, this._at);
+    // Timers stop while the machine is suspended, so restart one that should have fired. -Infinity
+    // marks it as restarted, because restarting it at every call could keep it from firing.
+    const at = this._at < now() ? -Infinity : Math.min(time, this._at);
     if (at === Infinity || (at === this._at && this._setTimeout === setTimeout)) return;
     this.stop();
     [this._at, this._setTimeout] = [at, setTimeout];

@@ -56,7 +56,7 @@ class Stream {
     this.heardAt = -Infinity;
     /** The time of the latest usable response or change of state. */
     this.progressAt = -Infinity;
-    /** The time of the latest failed attempt. */
+    /** When an attempt last failed, or it last became stuck. */
     this.failedAt = -Infinity;
     this._sentAt = -Infinity;
     /** @type {number | undefined} set while a ping is pending */
@@ -130,13 +130,18 @@ class Stream {
       return this._fail(at, new Error("no response"));
     }
     if (this.isDial()) return;
+    // A stuck stream gets no request that could clear it, but the client may need it later.
+    if (this.isStuck && set.isDue(at, this.failedAt + MAX_PATIENCES * set.patienceMs) &&
+        this._pending.size === 0) {
+      this.isStuck = false;
+    }
     const allowanceMs = this._allowanceMs();
     let expectedAt = Infinity;
     for (const each of this._pending.values()) expectedAt = Math.min(expectedAt, each.expectedAt);
     // In the second set, a response may be late only because it is large.
-    if (!this.leads() && set !== set.cell.bulk &&
+    if (!this.leads() && !this.isStuck && set !== set.cell.bulk &&
         set.isDue(at, Math.max(expectedAt, this.progressAt) + 2 * allowanceMs)) {
-      this.isStuck = true;
+      [this.isStuck, this.failedAt] = [true, at];
     }
     if (this._pingedAt === undefined) {
       const latenessMs = Math.min(this.heardAt - expectedAt, MAX_PATIENCES * set.patienceMs);

@@ -115,8 +115,14 @@ class Streams {
     this.askedAt = this._usedAt = began;
     if (!race.request.isRenewal && ++this._callers === 1) this._keepAlive(true);
     const hasNewFiles = this.cell.credentials.current() !== this.files;
-    if (isLessPatient || hasNewFiles || this.isNeedy()) this.review(began);
-    else race.dispatch(began);
+    const isNeedy = this.isNeedy();
+    if (isLessPatient || hasNewFiles || (isNeedy && this._races.size === 1)) {
+      return this.review(began);
+    }
+    // A burst of calls shares one review. It also keeps the event loop from seeing the progress of
+    // dials, so an earlier review would start more.
+    if (isNeedy) this.reviewBy(began);
+    race.dispatch(began);
   }
 
   /**

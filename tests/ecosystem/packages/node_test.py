@@ -355,3 +355,17 @@ def test_a_signal_without_a_reason_cancels_with_an_abort_error(run):
     """The polyfills for older versions of Node have such signals."""
     run("""const signal = Object.assign(new EventTarget(), { aborted: true });
         await assert.rejects(connect(CELL).lock("a", { signal }), { name: "AbortError" });""")
+
+
+def test_an_alarm_whose_timer_stopped_during_a_suspend_rings_at_its_next_use(run):
+    """The clock jumps by ten minutes, but timers don't."""
+    run("""const source = (name) => require(require.resolve("holdfast").replace("index.js", name));
+        const { now } = source("clock.js"), awake = performance.now.bind(performance);
+        let hasRung = false;
+        const alarm = new (source("alarm.js").Alarm)(() => { hasRung = true; });
+        alarm.ringBy(now() + 300000);
+        performance.now = () => awake() + 600000;
+        while (!hasRung) {
+          alarm.ringBy(now() + 300000);
+          await new Promise(setImmediate);
+        }""")
