@@ -161,6 +161,11 @@ final class Stream implements WebSocket.Listener {
   }
 
   private void checkResponses(long nowMs) {
+    // No response can clear an unused stream, which may be needed when the others fail.
+    if (isStuck && set.isDue(nowMs, failedAtMs + MAX_PATIENCES * set.patienceMs)
+        && pending.isEmpty()) {
+      isStuck = false;
+    }
     long pingAtMs = sentAtMs + PING_IDLE_AFTER_MS;
     long expectedAtMs =
         pending.values().stream().mapToLong(Attempt::expectedAtMs).min().orElse(NEVER);
@@ -169,8 +174,11 @@ final class Stream implements WebSocket.Listener {
           max(allowanceMs(), min(heardAtMs - expectedAtMs, MAX_PATIENCES * set.patienceMs));
       pingAtMs = min(pingAtMs, max(expectedAtMs, heardAtMs) + intervalMs);
       // In the second set, a response may be late only because it is large.
-      isStuck |= !state.leads() && set != set.cell.bulk
-          && set.isDue(nowMs, max(expectedAtMs, progressAtMs) + 2 * allowanceMs());
+      if (!isStuck && !state.leads() && set != set.cell.bulk
+          && set.isDue(nowMs, max(expectedAtMs, progressAtMs) + 2 * allowanceMs())) {
+        isStuck = true;
+        failedAtMs = nowMs;
+      }
     }
     if (pingedAtMs == NEVER && set.isDue(nowMs, pingAtMs)) {
       ping(nowMs);

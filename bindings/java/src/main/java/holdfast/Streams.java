@@ -54,7 +54,9 @@ final class Streams {
     races.add(race);
     askedAtMs = nowMs;
     usedAtMs = nowMs;
-    if (isLessPatient || cell.credentials.current() != files || isNeedy()) {
+    if (reviewAtMs < nowMs) { // timers stop while the machine is suspended
+      reviewNow();
+    } else if (isLessPatient || cell.credentials.current() != files || isNeedy()) {
       review(nowMs);
     } else {
       race.dispatch(nowMs);
