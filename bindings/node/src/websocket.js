@@ -33,6 +33,13 @@ const GAP_MS = 5;
  * @property {(error: Error) => void} onClosed isn't called after close()
  */
 
+const VERIFICATION = {
+  rejectUnauthorized: true, // whatever NODE_TLS_REJECT_UNAUTHORIZED says
+  // Ignore the common name, because a certificate without alternative names may be a client's.
+  checkServerIdentity: (/** @type {string} */ host, /** @type {object} */ certificate) =>
+    Object(tls).checkServerIdentity(host, { ...certificate, subject: {} }),
+};
+
 const closedByPeer = () =>
   Object.assign(new Error("the connection was closed"), { code: "ECONNRESET" });
 
@@ -147,7 +154,8 @@ class WebSocket {
 
   _connect() {
     const { endpoint, address } = this._target;
-    const options = { ...endpoint.connectOptions(address), secureContext: this._secureContext };
+    const options =
+      { ...endpoint.connectOptions(address), ...VERIFICATION, secureContext: this._secureContext };
     this._socket = (endpoint.hasTls ? tls : net).connect(options).setNoDelay()
       .on("error", (/** @type {Error} */ error) => this._fail(error))
       .once("connect", () => {

@@ -369,3 +369,22 @@ def test_an_alarm_whose_timer_stopped_during_a_suspend_rings_at_its_next_use(run
           alarm.ringBy(now() + 300000);
           await new Promise(setImmediate);
         }""")
+
+
+@pytest.mark.parametrize("is_trusted, code", [
+    (True, "ERR_TLS_CERT_ALTNAME_INVALID"), (False, "DEPTH_ZERO_SELF_SIGNED_CERT")])
+def test_neither_a_common_name_nor_the_environment_authenticates_a_node(
+        run, tmp_path, is_trusted, code):
+    cert, key = tmp_path / "server.crt", tmp_path / "server.key"
+    installed.run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", key,
+                  "-out", cert, "-subj", "/CN=node.invalid", cwd=tmp_path)
+    run("""const { ADDRESS: address, CERT, KEY, CODE } = process.env;
+        const [cert, key] = [CERT, KEY].map((path) => require("node:fs").readFileSync(path));
+        const server = require("node:tls").createServer({ cert, key }, (peer) => peer.destroy());
+        await require("node:events").once(server.listen(0, address).unref(), "listening");
+        const client = connect({ ca: CA, endpoints: `node.invalid:${server.address().port}` });
+        Object.assign(client._cell.endpoints[0], { isResolved: true, refresh() {} })
+          .targets[0].address = address;
+        await assert.rejects(client.describe("a"), ({ cause }) => cause.code === CODE);""",
+        CA=str(cert if is_trusted else Ca(tmp_path).file), CERT=str(cert), KEY=str(key), CODE=code,
+        ADDRESS=own_address(), NODE_TLS_REJECT_UNAUTHORIZED="0")
