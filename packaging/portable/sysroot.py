@@ -138,7 +138,8 @@ def path_flags(seen_from: Path, *directories: Path) -> list[str]:
 def rebuild(sysroot: Sysroot, source: Path, how: Rebuilt, jobs: str) -> None:
     tree = source / "holdfast-build"
     flags = shlex.join(["-O2", *COMPILER_FLAGS, *path_flags(tree, source, sysroot.path)])
-    run("cmake", "-S", source, "-B", tree, "-G", "Ninja", "--no-warn-unused-cli",
+    run("cmake", "-S", source, "-B", tree, "-G", "Ninja", "-Wno-unused-cli",
+        "-DCMAKE_POLICY_VERSION_MINIMUM=3.5",  # CMake 4 rejects these sources' older minimums
         "-DCMAKE_SYSTEM_NAME=Linux", f"-DCMAKE_SYSTEM_PROCESSOR={sysroot.machine}",
         "-DCMAKE_BUILD_TYPE=None", "-DCMAKE_POSITION_INDEPENDENT_CODE=ON", "-DBUILD_TESTING=OFF",
         f"-DCMAKE_PREFIX_PATH={sysroot.path}/usr", f"-DCMAKE_ARCHIVE_OUTPUT_DIRECTORY={tree}/out",

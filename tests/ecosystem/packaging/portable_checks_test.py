@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import shlex
+import shutil
 import tarfile
 import zipfile
 
@@ -132,6 +133,18 @@ def test_the_archives_kubectl_plugin_runs_through_a_link_beside_its_manifests(lo
     assert "recover" in run(tmp_path / "kubectl-holdfast", "--help")
     manifests = {path.name for path in (ROOT / "packaging").glob("*.yaml")} - {"compose.yaml"}
     assert {path.name for path in shipped.glob("*.yaml")} == manifests
+
+
+@pytest.mark.skipif(not shutil.which("dpkg"), reason="needs Debian's compilers")
+def test_a_library_that_was_written_for_an_old_cmake_is_rebuilt(load, tmp_path):
+    module = load("sysroot")
+    sysroot = module.Sysroot(run("dpkg", "--print-architecture").strip(), tmp_path / "sysroot")
+    sysroot.libraries.mkdir(parents=True)
+    (tmp_path / "old.c").write_text("int old;")
+    (tmp_path / "CMakeLists.txt").write_text(
+        "cmake_minimum_required(VERSION 3.4)\nproject(old C)\nadd_library(old old.c)")
+    module.rebuild(sysroot, tmp_path, module.Rebuilt(("old",), ()), "1")
+    assert "old.c.o" in run("ar", "t", sysroot.libraries / "libold.a")
 
 
 def test_a_library_without_a_known_licence_is_named(load):
