@@ -60,6 +60,18 @@ def test_the_packaged_manual_has_no_dead_link(tmp_path):
     assert not [target for target in targets if not target.exists()]
 
 
+@pytest.mark.skipif(not shutil.which("dh_shlibdeps"), reason="needs debhelper")
+def test_the_packages_depend_on_debians_libstdcxx_whichever_the_loader_prefers(tmp_path):
+    shutil.copytree(DEBIAN, tmp_path / "debian")
+    (tmp_path / "debian/lockctl").mkdir()
+    (tmp_path / "main.cc").write_text("int main() { throw 1; }")
+    run("/usr/bin/g++", "main.cc", "-o", "debian/lockctl/program", cwd=tmp_path)
+    shutil.copy(run("/usr/bin/g++", "-print-file-name=libstdc++.so.6").strip(), tmp_path)
+    run("debian/rules", "override_dh_shlibdeps", cwd=tmp_path,
+        env={**os.environ, "DH_OPTIONS": "-plockctl", "LD_LIBRARY_PATH": str(tmp_path)})
+    assert "libstdc++6" in (tmp_path / "debian/lockctl.substvars").read_text("utf-8")
+
+
 def test_every_installed_file_has_a_package(tmp_path):
     rules = (DEBIAN / "rules").read_text(encoding="utf-8")
     options = re.search(r"^MESON_OPTIONS = (.*)", rules, re.MULTILINE)[1].split()
