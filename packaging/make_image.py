@@ -120,8 +120,9 @@ def find(installed: Path, pattern: str) -> Path:
 
 def libraries_of(programs: list[Path], own_directory: Path) -> Iterator[tuple[str, Path]]:
     """(path in the image, file) of the loader and of every library that it loads for them."""
+    search = ":".join(filter(None, (str(own_directory), os.environ.get("LD_LIBRARY_PATH"))))
     # ldd fails for a static program, such as that of busybox-static, but lists the others.
-    loaded = output("ldd", *programs, check=False, LD_LIBRARY_PATH=str(own_directory))
+    loaded = output("ldd", *programs, check=False, LD_LIBRARY_PATH=search)
     if missing := re.findall(r"(\S+) => not found", loaded):
         sys.exit(f"make_image.py: this machine lacks {', '.join(sorted(set(missing)))}")
     for soname, file in set(re.findall(r"^\t(?:(\S+) => )?(/.*) \(0x", loaded, re.MULTILINE)):

@@ -86,7 +86,9 @@ cmd_image() {
   rm -rf "$image"
   mkdir -p "$image"
   for package in "$debs"/*.deb; do dpkg-deb --extract "$package" "$image/installed"; done
-  "$python" -B "$root/packaging/make_image.py" "$image/installed" "$image/holdfast.tar"
+  # The loader may prefer a newer compiler's libstdc++, which has no package to give its licence.
+  LD_LIBRARY_PATH="/usr/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH)" \
+    "$python" -B "$root/packaging/make_image.py" "$image/installed" "$image/holdfast.tar"
   rm -rf "$image/installed"
   echo "$image/holdfast.tar"
 }

@@ -264,6 +264,7 @@ def test_the_image_of_the_packages(tmp_path):
     run("skopeo", "copy", f"oci-archive:{archive}", f"oci:{tmp_path}/layout:{version()}")
     run("umoci", "unpack", "--image", f"{tmp_path}/layout:{version()}", tmp_path / "bundle")
     assert (tmp_path / "bundle/rootfs/usr/bin/holdfastd").is_file()
+    assert (tmp_path / "bundle/rootfs/var/lib/dpkg/status.d/libstdc++6").is_file()
     with Container(Image(archive, tmp_path), tmp_path, ALONE, environment=SOCKET_ONLY) as container:
         container.check_main_job()
 
