@@ -166,7 +166,8 @@ def file_system(installed: Path) -> bytes:
     layer.add_directory(DATA_DIR, 0o700, uid=USER_ID, gid=USER_ID)
     layer.add("/usr/share/doc/holdfast/LICENSE",
               (Path(__file__).resolve().parents[1] / "LICENSE").read_bytes())
-    add_origins(layer, [file for file in files.values() if not file.is_relative_to(installed)])
+    add_origins(layer, [file.resolve() for file in files.values()
+                        if not file.is_relative_to(installed)])
     return layer.to_bytes()
 
 

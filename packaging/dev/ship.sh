@@ -77,6 +77,16 @@ cmd_wheel() {
   printf '%s\n' "$root"/build/dist/*.whl
 }
 
+# link_debian_runtime DIR: to the files of Debian's C++ runtime. The loader may prefer those of a
+# newer compiler, which have no package to give their licence and version.
+link_debian_runtime() {
+  local files
+  files="$(dpkg-query --listfiles {libgcc-s1,libstdc++6}:"$(dpkg --print-architecture)")"
+  mkdir "$1"
+  ln -s "$(grep '/libgcc_s\.so\.1$' <<<"$files")" "$1/libgcc_s.so.1"
+  ln -s "$(grep '/libstdc++\.so\.6\.[0-9.]*$' <<<"$files")" "$1/libstdc++.so.6"
+}
+
 cmd_image() {
   [[ $# -eq 0 ]] || { usage >&2; exit 2; }
   install_packages build deb image
@@ -86,10 +96,10 @@ cmd_image() {
   rm -rf "$image"
   mkdir -p "$image"
   for package in "$debs"/*.deb; do dpkg-deb --extract "$package" "$image/installed"; done
-  # The loader may prefer a newer compiler's libstdc++, which has no package to give its licence.
-  LD_LIBRARY_PATH="/usr/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH)" \
-    "$python" -B "$root/packaging/make_image.py" "$image/installed" "$image/holdfast.tar"
-  rm -rf "$image/installed"
+  link_debian_runtime "$image/runtime"
+  LD_LIBRARY_PATH="$image/runtime" "$python" -B "$root/packaging/make_image.py" \
+    "$image/installed" "$image/holdfast.tar"
+  rm -rf "$image/installed" "$image/runtime"
   echo "$image/holdfast.tar"
 }
 
