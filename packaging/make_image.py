@@ -120,8 +120,9 @@ def find(installed: Path, pattern: str) -> Path:
 
 def libraries_of(programs: list[Path], own_directory: Path) -> Iterator[tuple[str, Path]]:
     """(path in the image, file) of the loader and of every library that it loads for them."""
+    search = ":".join(filter(None, (str(own_directory), os.environ.get("LD_LIBRARY_PATH"))))
     # ldd fails for a static program, such as that of busybox-static, but lists the others.
-    loaded = output("ldd", *programs, check=False, LD_LIBRARY_PATH=str(own_directory))
+    loaded = output("ldd", *programs, check=False, LD_LIBRARY_PATH=search)
     if missing := re.findall(r"(\S+) => not found", loaded):
         sys.exit(f"make_image.py: this machine lacks {', '.join(sorted(set(missing)))}")
     for soname, file in set(re.findall(r"^\t(?:(\S+) => )?(/.*) \(0x", loaded, re.MULTILINE)):
@@ -165,7 +166,8 @@ def file_system(installed: Path) -> bytes:
     layer.add_directory(DATA_DIR, 0o700, uid=USER_ID, gid=USER_ID)
     layer.add("/usr/share/doc/holdfast/LICENSE",
               (Path(__file__).resolve().parents[1] / "LICENSE").read_bytes())
-    add_origins(layer, [file for file in files.values() if not file.is_relative_to(installed)])
+    add_origins(layer, [file.resolve() for file in files.values()
+                        if not file.is_relative_to(installed)])
     return layer.to_bytes()
 
 
