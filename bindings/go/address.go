@@ -45,6 +45,7 @@ type demand struct {
 	isNeedy     bool // it has a request, but no good stream
 	hasMajority bool // its streams reach most members, so one more node wouldn't help
 	hasRenewal  bool // one of the needy requests is a renewal
+	isElecting  bool // a node has just lost its leader, and will probably name the next one soon
 }
 
 // address is a target, with the history of its dials. The mutex of its set guards it.
@@ -76,7 +77,7 @@ func (a *address) dialRule(state addressState, needs demand) (limit int, pause t
 	switch {
 	case state == addressRefused && needs.isNeedy && a.set.askedAt > a.failedAt: // recheck
 		return 1, 0
-	case needs.isNeedy && !needs.hasMajority: // search
+	case needs.isNeedy && !needs.hasMajority && !needs.isElecting: // search
 		return quickDials, a.quickPause(needs)
 	case isUnresponsive && needs.isNeedy: // reconnect
 		if limit = quickDials; a.firstHandshake() != nil {

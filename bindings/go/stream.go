@@ -158,6 +158,13 @@ func (s *stream) allowance() time.Duration {
 	return s.set.patience/2 + shorter(2*s.responseTime, maxPatiences*s.set.patience)
 }
 
+// isElecting reports whether the node has only just lost its leader. The handshakes of a search
+// would delay that election, because all clients behind a load balancer would search at once.
+func (s *stream) isElecting(at time.Duration) bool {
+	return s.takesRequests() && s.health != silent && s.Leader == 0 &&
+		!s.set.isDue(at, s.progressAt+2*s.allowance())
+}
+
 // checkTimes pings, and notices a stream that has timed out, or has become silent or stuck.
 func (s *stream) checkTimes(at time.Duration) {
 	set := s.set

@@ -78,7 +78,7 @@ func (set *streams) review(at time.Duration) {
 		s.rate()
 	}
 	set.retireStreams(at)
-	needs := set.demand()
+	needs := set.demand(at)
 	for _, a := range set.addresses {
 		a.reviewDials(at, needs)
 	}
@@ -181,7 +181,7 @@ func (set *streams) isNeedy() bool {
 	return set.races.Len() > 0
 }
 
-func (set *streams) demand() demand {
+func (set *streams) demand(at time.Duration) demand {
 	nodes, members := map[uint64]bool{}, 0
 	for _, s := range set.streams {
 		if s.takesRequests() && s.Cell != noCell {
@@ -191,6 +191,9 @@ func (set *streams) demand() demand {
 		}
 	}
 	needs := demand{isNeedy: set.isNeedy(), hasMajority: members > 0 && 2*len(nodes) > members}
+	for _, s := range set.streams {
+		needs.isElecting = needs.isElecting || needs.isNeedy && s.isElecting(at)
+	}
 	for each := set.races.Front(); needs.isNeedy && each != nil; each = each.Next() {
 		needs.hasRenewal = needs.hasRenewal || each.Value.(*race).isRenewal
 	}

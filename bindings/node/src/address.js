@@ -19,6 +19,7 @@ const MAX_DUPLICATES = 3;
  * @property {boolean} isNeedy it has a request, but no good stream
  * @property {boolean} hasMajority its streams reach most members, so one more node wouldn't help
  * @property {boolean} hasRenewal one of the needy requests is a renewal
+ * @property {boolean} isElecting a node has just lost its leader, and will probably name the next
  */
 
 class Address {
@@ -126,14 +127,16 @@ class Address {
    * Returns how many dials may be pending, and the pause before the next one.
    * @param {Demand} needs
    */
-  _dialRule({ isNeedy, hasMajority, hasRenewal }) {
+  _dialRule({ isNeedy, hasMajority, hasRenewal, isElecting }) {
     const state = this.state();
     const hasNoStream = state === "refused" || state === "down";
     const [slowMs, quickMs] = [LONGEST_PAUSE_MS * this._luck, this._quickPauseMs(hasRenewal)];
     if (state === "refused" && isNeedy && this.set.askedAt > this.failedAt) {
       return { limit: 1, pauseMs: 0 }; // recheck
     }
-    if (isNeedy && !hasMajority) return { limit: QUICK_DIALS, pauseMs: quickMs }; // search
+    if (isNeedy && !hasMajority && !isElecting) {
+      return { limit: QUICK_DIALS, pauseMs: quickMs }; // search
+    }
     if (isNeedy && (hasNoStream || state === "silent")) { // reconnect
       // A node responds to a connected dial as soon as to any other. After a cancelled one, pause
       // for longer, because a busy node is silent again and again.

@@ -158,6 +158,16 @@ class Stream {
     }
   }
 
+  /**
+   * Whether the node has only just lost its leader. The handshakes of a search would delay that
+   * election, because all clients behind a load balancer would search at once.
+   * @param {number} at
+   */
+  isElecting(at) {
+    return this.takesRequests() && this.health !== Health.SILENT && this.state.leader === 0 &&
+      !this.set.isDue(at, this.progressAt + 2 * this._allowanceMs());
+  }
+
   /** Updates the health. Only arriving bytes end a silence. */
   rate() {
     if (this.health === Health.SILENT) return;

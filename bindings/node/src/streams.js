@@ -85,7 +85,7 @@ class Streams {
     }
     for (const stream of this.streams) stream.rate();
     this._retireStreams(at);
-    const needs = this._demand();
+    const needs = this._demand(at);
     for (const address of this.addresses) address.reviewDials(at, needs);
     if (needs.isNeedy) {
       this.explainAddresses(at);
@@ -236,8 +236,11 @@ class Streams {
     }
   }
 
-  /** @returns {import("./address.js").Demand} */
-  _demand() {
+  /**
+   * @param {number} at
+   * @returns {import("./address.js").Demand}
+   */
+  _demand(at) {
     const states = this.streams
       .filter((stream) => stream.takesRequests() && stream.state.cell !== NO_CELL)
       .map(({ state }) => state);
@@ -245,7 +248,9 @@ class Streams {
     const members = Math.max(0, ...states.map((state) => state.members));
     const isNeedy = this.isNeedy();
     const hasRenewal = isNeedy && this._races.size > this._callers;
-    return { isNeedy, hasMajority: members > 0 && 2 * nodes.size > members, hasRenewal };
+    const hasMajority = members > 0 && 2 * nodes.size > members;
+    const isElecting = isNeedy && this.streams.some((stream) => stream.isElecting(at));
+    return { isNeedy, hasMajority, hasRenewal, isElecting };
   }
 }
 

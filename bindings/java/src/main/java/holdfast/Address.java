@@ -40,7 +40,7 @@ final class Address {
    * What a set as a whole needs from its addresses. It is needy if it has a request, but no good
    * stream. With a majority, its streams reach most members, so one more node wouldn't help.
    */
-  record Demand(boolean isNeedy, boolean hasMajority, boolean hasRenewal) {}
+  record Demand(boolean isNeedy, boolean hasMajority, boolean hasRenewal, boolean isElecting) {}
 
   /** How many dials may be pending, and the pause before the next one. */
   private record Rule(int limit, long pauseMs) {}
@@ -73,7 +73,7 @@ final class Address {
     boolean hasNoStream = state == State.REFUSED || state == State.DOWN;
     if (state == State.REFUSED && needs.isNeedy && set.askedAtMs > failedAtMs) { // recheck
       return new Rule(1, 0);
-    } else if (needs.isNeedy && !needs.hasMajority) { // search
+    } else if (needs.isNeedy && !needs.hasMajority && !needs.isElecting) { // search
       return new Rule(QUICK_DIALS, quickPauseMs(needs));
     } else if (needs.isNeedy && (hasNoStream || state == State.SILENT)) { // reconnect
       // The node will respond to a connected dial as soon as to any other. If one was cancelled,

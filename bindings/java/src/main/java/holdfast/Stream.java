@@ -192,6 +192,15 @@ final class Stream implements WebSocket.Listener {
     }
   }
 
+  /**
+   * Whether the node has only just lost its leader. The handshakes of a search would delay that
+   * election, because all clients behind a load balancer would search at once.
+   */
+  boolean isElecting(long nowMs) {
+    return takesRequests() && health != Health.SILENT && state.leader() == 0
+        && !set.isDue(nowMs, progressAtMs + 2 * allowanceMs());
+  }
+
   /** Updates the health. Only arriving bytes end a silence. */
   void rate() {
     if (health != Health.SILENT) {

@@ -118,7 +118,7 @@ final class Streams {
     }
     streams.forEach(Stream::rate);
     retireStreams(nowMs);
-    Address.Demand needs = demand();
+    Address.Demand needs = demand(nowMs);
     addresses.forEach(address -> address.reviewDials(nowMs, needs));
     if (needs.isNeedy()) {
       explainAddresses(nowMs);
@@ -180,7 +180,7 @@ final class Streams {
     return !races.isEmpty() && streams.stream().noneMatch(Stream::isGood);
   }
 
-  private Address.Demand demand() {
+  private Address.Demand demand(long nowMs) {
     var nodes = new HashSet<Long>();
     long members = 0;
     for (Stream stream : streams) {
@@ -191,7 +191,8 @@ final class Streams {
     }
     boolean isNeedy = isNeedy();
     return new Address.Demand(isNeedy, members > 0 && 2 * nodes.size() > members,
-        isNeedy && races.stream().anyMatch(race -> race.request.isRenewal));
+        isNeedy && races.stream().anyMatch(race -> race.request.isRenewal),
+        isNeedy && streams.stream().anyMatch(stream -> stream.isElecting(nowMs)));
   }
 
   /** Returns the stream that a request should use, or null if none is open. */
