@@ -5,6 +5,8 @@ import { Refusal } from "./api.js";
 const EVENTS_PER_PAGE = 500;
 const PAGES_PER_POLL = 6;
 const FIRST_STRIDE = 256n;
+// A page covers this many revisions only in the gap, of up to 2^61, that a restore leaves.
+const GAP_STRIDE = 2n ** 20n;
 
 /** The events of a range of revisions, which can grow at both ends. */
 export class EventRange {
@@ -16,6 +18,7 @@ export class EventRange {
     this.upto = revision;
     this.prunedThrough = 0n;
     this.stride = FIRST_STRIDE;
+    this.shortUpto = 0n; // the end of the last page that didn't reach `from`
   }
 
   /** Whether the range begins where the cell's history does. */
@@ -23,7 +26,7 @@ export class EventRange {
     return this.from <= this.prunedThrough;
   }
 
-  /** Fetches one page with `read`, a function like get(). Returns false if it may lag far. */
+  /** Fetches one page with `read`, a function like get(). Returns whether it has caught up. */
   async goForward(read) {
     const page = await this.page(read, this.upto);
     if (page === null) {
@@ -32,7 +35,7 @@ export class EventRange {
     }
     this.items.push(...page.items.filter(this.source.isWanted));
     this.upto = BigInt(page.upto);
-    return page.items.length < EVENTS_PER_PAGE;
+    return !page.more;
   }
 
   /** Fetches one page. The stride adapts to how many revisions a page covers. */
@@ -43,13 +46,20 @@ export class EventRange {
     const page = await this.page(read, after);
     if (page === null) return;
     if (BigInt(page.upto) < this.from) {
-      this.stride = stride / 4n + 1n; // the page ended before the known events begin
+      this.shortUpto = BigInt(page.upto);
+      this.stride = stride / 4n + 1n;
       return;
     }
     const isNew = (event) => BigInt(event.revision) <= this.from;
     this.items.unshift(...page.items.filter(isNew).filter(this.source.isWanted));
     this.from = after;
-    this.stride = stride * 4n;
+    this.stride = stride > GAP_STRIDE ? this.strideInGap() : stride * 4n;
+  }
+
+  /** Crosses most of the distance to the nearest revision that is known to precede the gap. */
+  strideInGap() {
+    const floor = this.shortUpto < this.from ? this.shortUpto : this.prunedThrough;
+    return ((this.from - floor) * 255n) / 256n + 1n;
   }
 
   keepNewest(count) {
@@ -81,6 +91,7 @@ export class RecentEvents {
   constructor({ name, isWanted = () => true }, count) {
     this.source = { name, isWanted };
     this.count = count;
+    this.cell = null;
     this.range = null;
   }
 
@@ -90,7 +101,9 @@ export class RecentEvents {
 
   async poll(read, status) {
     const now = BigInt(status.revision);
-    if (this.range === null) this.range = new EventRange(this.source, now);
+    // A restored or newly bootstrapped cell has a different history.
+    if (status.cell !== this.cell) this.range = new EventRange(this.source, now);
+    this.cell = status.cell;
     // If there are too many new events to catch up, start again from the current revision.
     const isCurrent = now <= this.range.upto || await this.range.goForward(read);
     const range = isCurrent ? this.range : new EventRange(this.source, now);

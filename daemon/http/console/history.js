@@ -22,6 +22,7 @@ export class History extends OnDemand {
   }
 
   async poll(read, status) {
+    if (status.cell !== this.recent.cell) this.unfolded = null;
     await this.recent.poll(read, status);
     super.poll(read);
     if (this.unfolded?.upto < this.recent.range.upto && this.isFollowing()) {

@@ -26,7 +26,7 @@ function state(key, leases) {
 
 /** An event records only a writer's authenticated identity. A lease or token may hint at others. */
 function writeTable(events, leases) {
-  const writer = ({ owner }) => text(who({ owner })) || "not authenticated";
+  const writer = ({ owner }) => text(who({ owner })) || "unknown";
   const lease = (id) => [id, leases.get(id) !== null && [" of ", text(who(leases.get(id)))]];
   return tableOfEvents(events, ["Revision", "Writer", "Lease", "Token", "Details"], (event) => (
     [event.revision, writer(event), lease(event.lease), tokenOf(event), causeOf(event)]));

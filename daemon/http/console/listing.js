@@ -24,11 +24,13 @@ export class Listing extends OnDemand {
     // cell's order, and `staleMs` is null unless a page was read without a leader.
     this.latest = null; // may still be loading
     this.shown = null; // the last one that finished loading
+    this.cell = null;
   }
 
   poll(read, status) {
     if (status.leader && this.latest !== null && this.latest.staleMs !== null) this.latest = null;
-    if (this.wanted() === null) this.forget();
+    if (this.wanted() === null || status.cell !== this.cell) this.forget();
+    this.cell = status.cell;
     super.poll(read);
   }
 

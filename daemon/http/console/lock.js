@@ -54,12 +54,21 @@ function queue(lock) {
     shownOf(lock.waiters, lock.waiterCount));
 }
 
+/** `why` is read after `lock`. If the lock has passed on in between, this keeps to its holders. */
+function consistentWith(lock, why) {
+  const isNew = ({ kind, token }) =>
+    kind === "holder" && !lock.holders.some((holder) => holder.token === token);
+  if (lock.holders.length < lock.holderCount || !why.blockers.some(isNew)) return why;
+  return { ...why,
+    blockers: lock.holders.map((holder) => ({ ...holder, kind: "holder", blockers: [] })) };
+}
+
 export function lockPage(name, history) {
   const remedy = remedyFor(name);
   const leases = new Leases();
   return async (read, status) => {
     const lock = await read("lock", { name });
-    const why = await read("why", { name });
+    const why = consistentWith(lock, await read("why", { name }));
     await leases.poll(read,
       lock.holders.slice(0, ROWS).filter(({ kept }) => !kept).map(({ lease }) => lease));
     await history.poll(read, status);

@@ -7,7 +7,7 @@ import subprocess
 from cell import binary, wait_for
 from cell_fixtures import cell_fixture
 from console_page import (NEEDS_CHROMIUM, browser_fixtures, check_position_is_kept, click,
-                          hold_many, rows, session_on)
+                          hold_many, proxy_to, rows, session_on)
 from http_api import Api
 
 pytestmark = NEEDS_CHROMIUM
@@ -98,3 +98,51 @@ def test_the_timeline_says_how_many_holders_and_waiters_it_omits(browser, single
     browser.open(single.nodes[1].address, lock="job")
     browser.wait_text("The timeline omits 2 holders and 1 waiter.")
     assert len(rows(browser, "Timeline")) == 6
+
+
+def test_a_page_that_was_hidden_shows_the_newest_events_at_once(browser, single):
+    session = Api(single.nodes[1].address, is_checked=False).open()
+    browser.open(single.nodes[1].address, lock="job")
+    browser.wait_text("Recent events")
+    browser.ask("void Object.defineProperty(document, 'hidden', {value: true, configurable: true})")
+    for _ in range(120):  # a page of events ends at about 1 MiB
+        session.post("txn", then=[["put", "job", "x" * 65536]]).ok()
+    token = session.hold("job")
+    browser.ask("delete document.hidden")
+    browser.wait_text("Held for")
+    assert token in [row[3] for row in rows(browser, "Recent events")]
+
+
+def test_after_a_restore_it_shows_the_history_of_the_new_cell(browser, single):
+    take_turns(single, "job", 2)
+    backup = single.save_backup()
+    session_on(single, "forgotten").hold("job")
+    browser.open(single.nodes[1].address, lock="job")
+    browser.wait_text("forgotten", BEGINNING)
+    single.restore(backup)
+    browser.wait_text("The lock has no holder.", BEGINNING)
+    assert shown_revisions(browser) == revisions_of(single, "job")
+
+    browser.driver.refresh()
+    browser.wait_text(BEGINNING)
+    assert shown_revisions(browser) == revisions_of(single, "job")
+    # The restore has skipped about 2^61 revisions.
+    assert sum(route.startswith("events?") for route, _ in browser.requests()) < 30
+
+
+def test_the_picture_names_the_same_holder_as_the_table(browser, single):
+    sessions = [session_on(single, "host-0")]
+    sessions[0].hold("job")
+
+    def pass_on(path):
+        if path.startswith("/v1/why"):
+            sessions[-1].close()
+            sessions.append(session_on(single, f"host-{len(sessions)}"))
+            sessions[-1].hold("job")
+
+    with proxy_to(single.nodes[1], pass_on) as address:
+        browser.open(address, lock="job")
+        browser.wait_text("Who waits for whom")
+        in_table, in_picture = browser.texts("[data-label=Holder], .picture .holder title")
+        browser.driver.get("about:blank")
+    assert in_table == in_picture

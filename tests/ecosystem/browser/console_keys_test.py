@@ -83,7 +83,7 @@ def test_a_key_and_a_lock_of_one_name_have_their_own_pages(browser, single):
     browser.open(single.nodes[1].address, key="ledger")
     browser.wait_text("The key is permanent")
     ((_, kind, _, *rest),) = rows(browser, "History")
-    assert (kind, rest) == ("put", ["not authenticated", "", token, "created"])
+    assert (kind, rest) == ("put", ["unknown", "", token, "created"])
     browser.open(single.nodes[1].address, key="ledg")
     browser.wait_text("The key doesn't exist.")
 
