@@ -7,7 +7,7 @@ import { RecentEvents } from "./events.js";
 import { nodes } from "./health.js";
 import { electionTable, hasLeader, longestWaits, matchingRows, sortableTable, waitTable }
   from "./lock_list.js";
-import { incomplete } from "./on_demand.js";
+import { incomplete, progress } from "./on_demand.js";
 import { duration, lockctl } from "./words.js";
 
 // How many locks a page loads at each refresh, however many the cell has, and how many it shows.
@@ -104,7 +104,9 @@ export function overviewPage(catalog, keys) {
     const policies = await read("policies");
     await events.poll(read, status);
     return () => [nodes(status), lockSections(waits, catalog, keys), policyTables(policies),
-      section("Recent events", "lockctl history", eventTable(events.items))];
+      section("Recent events", "lockctl history",
+        events.items.length > 0 || events.range.isAtBeginning() ? eventTable(events.items)
+          : progress("Looking for events that you may see"))];
   };
 }
 
