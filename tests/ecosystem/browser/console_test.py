@@ -489,9 +489,18 @@ def test_lockctl_serves_a_closed_cell_with_its_users_rights(browser, tmp_path):
                        ("acl", "set", "admin", "", "admin"), ("acl", "set", "ann", "open/", "read"),
                        ("acl", "enable")):
             assert (done := cell.lockctl(*change)).returncode == 0, done.stderr
+        admin = Api(cell.nodes[1].address, cell.admin).open()
+        for _ in range(30):  # more events than a page goes back through in one poll
+            admin.post("txn", then=[["put", f"secret/{i}", ""] for i in range(128)]).ok()
+        for node in cell.nodes:  # hidden events use up only the pages that come from the disk
+            cell.stop(node)
+        cell.start()
+        cell.wait_leader()
         relay = shell.start(*flags(ca.client("ann")), "console", stdout=subprocess.PIPE)
         address = relay.stdout.readline().strip()
         browser.open(address)
+        browser.wait_text("Recent events")
+        assert "There are none" not in browser.texts("section")[-1]
         assert "secret" not in browser.wait_text("The cell is well.", "answered ann", "open/door")
         browser.open(address, prefix="secret/")
         browser.wait_text("none that you may see")
