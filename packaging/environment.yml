@@ -47,7 +47,6 @@ dependencies:
   - procps-ng>=4.0
   - prometheus_client>=0.16
   - pytest>=7.2
-  - websockets>=10.4
   - setuptools>=66
   - strace>=6.1
   - util-linux>=2.38
