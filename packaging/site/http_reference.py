@@ -109,7 +109,10 @@ def route(method: str, path: str, operation: Json, components: Json) -> Iterator
     request = operation.get("requestBody", {})
     if request:
         yield f"Request body: {body_of(request)}."
-    yield f"```sh\n{curl(method, path, parameters, example_of(request))}\n```"
+    if "101" in answers:  # curl can't speak a stream's messages
+        yield "[Streams](../http.md#streams) has an example."
+    else:
+        yield f"```sh\n{curl(method, path, parameters, example_of(request))}\n```"
     for status, answer in answers.items():
         if (example := example_of(answer)) is not None:
             yield f"Example of a {status}:\n\n```json\n{laid_out(example)}\n```"

@@ -85,6 +85,9 @@ def test_the_reference_has_every_route_with_an_example_and_every_field_with_a_me
     for path, methods in json.loads(text_of(ROOT / "daemon/http/openapi.json"))["paths"].items():
         for method in methods:
             section = text.partition(f"<h3>{method.upper()} {path}<")[2].partition("<h3>")[0]
+            if path == "/v1/stream":
+                assert "http.html#streams" in section and "curl" not in section
+                continue
             assert "curl" in section and ("Example of a 20" in section or method == "delete"), path
     rows = re.findall(r"<tr.*?</tr>", text, re.S)
     assert len(rows) > 400 and not [row for row in rows if row.endswith("<td></td>\n</tr>")]
