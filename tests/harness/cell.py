@@ -261,7 +261,8 @@ class Cell:
     def wipe(self, i):
         """Empties the data directory of a node that doesn't run."""
         assert not self.nodes[i].running
-        shutil.rmtree(self.nodes[i].data_dir)
+        if self.nodes[i].data_dir.exists():  # a node that was killed at its start may have none
+            shutil.rmtree(self.nodes[i].data_dir)
 
     def save_backup(self, endpoints=None):
         """Returns the path of a backup, which the next call overwrites."""
