@@ -28,7 +28,7 @@ type mirror struct {
 	keys   []KeyValue // sorted by name
 	cursor uint64     // keys reflects all events up to this revision
 
-	rulesVersion string // of the pages since the listing began; empty before the first
+	rulesVersion string // of the pages since the listing began; empty if that is unknown
 }
 
 // load replaces the copy. It starts over if the copy becomes outdated meanwhile.
@@ -206,9 +206,10 @@ func (m *mirror) page(ctx context.Context, r request) (*keysAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
+	// During an upgrade, a follower forwards polls to a leader of 0.9.0, which sends no version.
 	if version := got.keys.RulesVersion; m.rulesVersion == "" {
 		m.rulesVersion = version
-	} else if version != m.rulesVersion {
+	} else if version != "" && version != m.rulesVersion {
 		return nil, errRulesChanged
 	}
 	return got.keys, nil

@@ -229,8 +229,9 @@ class Mirror {
     const { error, items = [], more, rulesVersion, [field]: revision = "" } =
       await this._read({ path, waitMs, check: checkPage(field, least) });
     if (error) throw error;
+    // During an upgrade, a follower forwards polls to a leader of 0.9.0, which sends no version.
     this._rulesVersion = this._rulesVersion ?? rulesVersion;
-    if (rulesVersion !== this._rulesVersion) throw new RulesChanged();
+    if (rulesVersion && rulesVersion !== this._rulesVersion) throw new RulesChanged();
     return { items, more, revision: BigInt(revision) };
   }
 }

@@ -20,7 +20,7 @@ final class Mirror {
   private final KeyReads.Reader reader;
   private final SortedMap<String, KeyValue> keys = new TreeMap<>(Mirror::compareAsUtf8);
   private long cursor; // the keys reflect all events up to this revision
-  private String rulesVersion = ""; // of the pages since the listing began; empty before the first
+  private String rulesVersion = ""; // of the pages since the listing began; empty if unknown
 
   Mirror(String prefix, KeyReads.Reader reader) {
     this.prefix = prefix;
@@ -87,10 +87,11 @@ final class Mirror {
 
   /** Fails if the access rules have changed, since they decide what a page shows. */
   void checkRules(Answer page) throws HoldfastException {
+    // During an upgrade, a follower forwards polls to a leader of 0.9.0, which sends no version.
     String version = page.text("rulesVersion");
     if (rulesVersion.isEmpty()) {
       rulesVersion = version;
-    } else if (!version.equals(rulesVersion)) {
+    } else if (!version.isEmpty() && !version.equals(rulesVersion)) {
       throw new HoldfastException(RULES_CHANGED, "the access rules have changed", null);
     }
   }
