@@ -239,6 +239,9 @@ func (a *address) noteOpened(s *stream) {
 }
 
 func (a *address) noteFailure(at time.Duration, err error) {
+	if a.failure == nil && isRefusal(err) && a.state() == addressRetiring {
+		a.set.cell.log.irreplaceable(err)
+	}
 	a.latest, a.pauseFrom, a.luck = dialFailed, at, random()
 	a.failure, a.failedAt, a.failures, a.duplicates = err, at, a.failures+1, 0
 }

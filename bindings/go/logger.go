@@ -89,6 +89,13 @@ func (l *logger) stalledWrite(lock string, cause error) {
 	l.enqueue(line)
 }
 
+func (l *logger) irreplaceable(refusal error) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.enqueue("a new connection was refused, so the client depends on its old one: " +
+		printable(refusal.Error()))
+}
+
 func (l *logger) election(name, what string, cause error) {
 	// The application's Error method must not run under the mutex, which renewals need.
 	l.electionLine(name, printable(withCause(what, cause)))

@@ -41,9 +41,11 @@ type message struct {
 
 func (r *request) opensSession() bool { return r.unused != nil }
 
+func (r *request) isRead() bool { return r.method == http.MethodGet }
+
 // isLarge reports whether the request or its response may occupy a low-bandwidth link for long.
 func (r *request) isLarge(m message) bool {
-	return r.method == http.MethodGet || len(m.body) > largeBodyBytes && !r.isRenewal
+	return r.isRead() || len(m.body) > largeBodyBytes && !r.isRenewal
 }
 
 // encode can't fail, because a body has only strings, numbers and lists.

@@ -184,7 +184,7 @@ func (set *streams) isNeedy() bool {
 func (set *streams) demand(at time.Duration) demand {
 	nodes, members := map[uint64]bool{}, 0
 	for _, s := range set.streams {
-		if s.takesRequests() && s.Cell != noCell {
+		if s.phase == serving && s.Cell != noCell {
 			if nodes[s.Node] = true; s.Members > members {
 				members = s.Members
 			}

@@ -118,6 +118,9 @@ class Address {
    * @param {Error} error
    */
   noteFailure(at, error) {
+    if (!this.failure && isRefusal(error) && this.state() === "retiring") {
+      this.set.cell.log.irreplaceable(this.target.endpoint.name, error);
+    }
     [this._latest, this._pauseFrom, this._luck] = ["failed", at, jitter(1)];
     [this.failure, this.failedAt, this._duplicates] = [error, at, 0];
     this.failures += 1;

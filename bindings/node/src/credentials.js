@@ -1,7 +1,7 @@
 // The TLS context, which is reloaded when its PEM files change.
 "use strict";
 
-const { X509Certificate } = require("node:crypto");
+const { X509Certificate, createPrivateKey } = require("node:crypto");
 const { readFileSync } = require("node:fs");
 const { createSecureContext } = require("node:tls");
 const { now } = require("./clock.js");
@@ -93,8 +93,12 @@ class Credentials {
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");
     // With a partial chain, the CA may be an intermediate one.
-    this._context = createSecureContext({ ca, allowPartialTrustChain: Boolean(ca), cert, key });
-    [this._contents, this._cert] = [contents, cert || ""];
+    const context = createSecureContext({ ca, allowPartialTrustChain: Boolean(ca), cert, key });
+    // It accepts a key of another type than the certificate's, and would then present none.
+    if (cert && key && !new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
+      throw new Error("the key doesn't match the certificate");
+    }
+    [this._context, this._contents, this._cert] = [context, contents, cert || ""];
   }
 }
 

@@ -86,6 +86,15 @@ class Log {
   }
 
   /**
+   * @param {string} endpoint
+   * @param {Error} refusal
+   */
+  irreplaceable(endpoint, refusal) {
+    this.warn("a new connection was refused, so the client depends on its old one: " +
+      `${endpoint}: ${printable(refusal.message.trim())}`);
+  }
+
+  /**
    * @param {import("./answer.js").Hold} hold
    * @param {Error} cause
    */

@@ -242,7 +242,7 @@ class Streams {
    */
   _demand(at) {
     const states = this.streams
-      .filter((stream) => stream.takesRequests() && stream.state.cell !== NO_CELL)
+      .filter((stream) => stream.phase === "serving" && stream.state.cell !== NO_CELL)
       .map(({ state }) => state);
     const nodes = new Set(states.map(({ node }) => node));
     const members = Math.max(0, ...states.map((state) => state.members));

@@ -11,7 +11,7 @@ from cell import Cell, own_address, wait_for
 from driver import LANGUAGES
 from http_api import Api
 from late_proxy import LateProxy
-from secured import Ca, SecuredCell, fingerprint, holdfast, put_in_place, variables
+from secured import Ca, SecuredCell, by_openssl, fingerprint, holdfast, put_in_place, variables
 from stream_test import keep_their_locks
 from tls_test import issued
 
@@ -118,20 +118,39 @@ def test_a_holder_keeps_its_lock_when_its_certificate_expires(
     assert counter.accepted <= len(clients) * (3 + (time.monotonic() - began) / 10)
 
 
+def refusals(client):
+    return [line for line in client.logged if "a new connection was refused" in line]
+
+
 @pytest.mark.parametrize("fault", ["another CA", "banned"])
 def test_a_holder_keeps_its_lock_when_its_new_certificate_is_rejected(
-        connect_all, cell, counter, ca, files, prefix, tmp_path, fault):
+        connect_all, cell, ca, files, prefix, tmp_path, fault):
     renew(files, ca.client(f"rejected-{fault[0]}"))
-    clients = connect_all(counter.address, variables(files))
+    clients = connect_all(cell.endpoints, variables(files))
     grants = [client.hold(prefix + client.language, ttl=TTL_S * 1000) for client in clients]
     if fault == "banned":
         new = ca.client("successor")
         cell.change("acl", "set", fingerprint(new), "", "none")
     else:
         new = Ca(tmp_path / "other").client("successor")
-    before = counter.accepted
     renew(files, new)
-    wait_for(lambda: counter.accepted >= before + len(clients), "they try the new certificate")
+    wait_for(lambda: all(map(refusals, clients)), "they warn about the new certificate")
+    keep_their_locks(grants, 1.5 * TTL_S)
+    for grant in grants:
+        grant.release().ok()
+    assert [len(refusals(client)) for client in clients] == [1] * len(clients)
+
+
+def test_a_client_keeps_its_certificate_until_a_key_of_another_type_is_complete(
+        connect_all, cell, ca, prefix, tmp_path):
+    """The files of a rotation are written one after the other."""
+    files = holdfast.TLS(ca.file, tmp_path / "cert.pem", tmp_path / "key.pem")
+    old = ca.client("changing")
+    put_in_place(files.cert, old.cert)
+    put_in_place(files.key, old.key)
+    clients = connect_all(cell.endpoints, variables(files))
+    grants = [client.hold(prefix + client.language, ttl=TTL_S * 1000) for client in clients]
+    put_in_place(files.key, by_openssl(tmp_path, "new", "/CN=changing", key=("ed25519",))[1])
     keep_their_locks(grants, 1.5 * TTL_S)
     for grant in grants:
         grant.release().ok()

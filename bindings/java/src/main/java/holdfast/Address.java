@@ -218,6 +218,9 @@ final class Address {
   }
 
   void noteFailure(long nowMs, Throwable error) {
+    if (failure == null && error instanceof Refusal && state() == State.RETIRING) {
+      set.cell.log.irreplaceable(target, error);
+    }
     beginPause(nowMs, Event.DIAL_FAILED);
     failure = error;
     failedAtMs = nowMs;

@@ -78,6 +78,11 @@ final class Log {
         + " s: " + Messages.printable(HoldfastException.describe(cause)));
   }
 
+  void irreplaceable(Endpoint.Target target, Throwable refusal) {
+    enqueue("a new connection was refused, so the client depends on its old one: " + target + ": "
+        + Messages.printable(HoldfastException.describe(refusal)));
+  }
+
   void lost(Answer.Hold hold, Throwable cause) {
     if (losses++ == 0) {
       window = Loop.after(WINDOW_MS, this::endWindow);

@@ -184,7 +184,7 @@ final class Streams {
     var nodes = new HashSet<Long>();
     long members = 0;
     for (Stream stream : streams) {
-      if (stream.takesRequests() && !stream.state.cell().equals(NodeState.NO_CELL)) {
+      if (stream.phase == Stream.Phase.SERVING && !stream.state.cell().equals(NodeState.NO_CELL)) {
         nodes.add(stream.state.node());
         members = Math.max(members, stream.state.members());
       }
