@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cctype>
 #include <filesystem>
+#include <fstream>
 #include <memory>
 #include <random>
 #include <utility>
@@ -136,11 +137,26 @@ Issued read_ca(const CertOptions& options) {
   return ca;
 }
 
+// A replaced certificate stays valid, and banning it takes its fingerprint.
+void keep_replaced(Context& context, const std::string& file) {
+  std::ifstream replaced(file);
+  if (replaced.peek() == std::ifstream::traits_type::eof()) return;
+  const std::string archive = file + ".old";
+  if (!(std::ofstream(archive, std::ios::app) << replaced.rdbuf() << std::endl)) {
+    throw rpc::TlsFileError(fmt::format("can't copy {} to {}", file, archive));
+  }
+  note_unless_quiet(context,
+                    "the replaced certificate stays valid unless you ban it: `lockctl cert "
+                    "show " +
+                        printable(archive) + "` prints its fingerprint");
+}
+
 int make(Context& context, const CertOptions& options, const Issued* ca) {
   const Issued made = rpc::issue(options.subject, ca);
   std::error_code ignored;  // saving the files reports any error
   fs::create_directories(options.out, ignored);
   const std::string stem = (fs::path(options.out) / file_stem(options.subject)).lexically_normal();
+  keep_replaced(context, stem + ".crt");
   rpc::save(made, stem);
   if (ca != nullptr && end_of(*ca->certificate) < end_of(*made.certificate)) {
     note_unless_quiet(
@@ -295,7 +311,7 @@ void add_cert(Verbs& verbs) {
       group, "node", "Create a node's certificate: node-HOST.crt and node-HOST.key",
       "List every host name or address that clients use for the node: its advertised\n"
       "address, a load balancer, or localhost for a tunnel. The files are named after the\n"
-      "first HOST, and overwrite existing ones.\n"
+      "first HOST. A replaced certificate is appended to node-HOST.crt.old.\n"
       "\nExample:\n"
       "  lockctl cert node node1.example.org 10.0.0.1 --out certs");
   auto options = add_maker(verbs, app, Subject::Kind::kNode, make_node);
@@ -303,8 +319,8 @@ void add_cert(Verbs& verbs) {
 
   app = verbs.add_under(
       group, "client", "Create a client's certificate: NAME.crt and NAME.key",
-      "Access rules refer to the client as NAME, and to each group as @G. Existing files\n"
-      "are overwritten.\n"
+      "Access rules refer to the client as NAME, and to each group as @G. A replaced\n"
+      "certificate is appended to NAME.crt.old.\n"
       "\nExample:\n"
       "  lockctl cert client alice --group billing --out certs");
   options = add_maker(verbs, app, Subject::Kind::kClient, make_client);

@@ -2,6 +2,7 @@
 
 import base64
 import concurrent.futures
+import json
 import os
 import pathlib
 import re
@@ -81,6 +82,22 @@ def test_an_expired_client_recovers_but_refused_files_end_no_connection(ca, rule
         assert late.whoami().name == "late"
         ca.client("late")
         wait_for(lambda: not late.whoami().expired, "it has dialled anew")
+
+
+def test_replaced_certificates_are_kept_for_their_fingerprints(tmp_path):
+    def cert(*words):
+        done = lockctl("-o", "json", "cert", *words)
+        assert done.returncode == 0, done.stderr
+        return [json.loads(line)["fingerprint"] for line in done.stdout.splitlines()]
+
+    cert("ca", "--out", tmp_path)
+    issued = [cert("client", "alice", "--out", tmp_path)[0] for _ in range(3)]
+    assert cert("show", tmp_path / "alice.crt.old") == issued[:2]
+
+    (tmp_path / "alice.crt.old").unlink()
+    (tmp_path / "alice.crt.old").mkdir()
+    assert lockctl("cert", "client", "alice", "--out", tmp_path).returncode == IO
+    assert cert("show", tmp_path / "alice.crt") == issued[2:]
 
 
 def warned_of(cell):
