@@ -145,7 +145,10 @@ class Cell {
    * @param {Scope} signal
    */
   async read(request, signal) {
-    const answer = await this.ask(request, signal);
+    let answer = await this.ask(request, signal);
+    // A ban of the old certificate often follows a rotation, and also fails the pending polls.
+    if (hasCode(answer.error, "permissionDenied") && answer.files &&
+        answer.files !== this.credentials.current()) answer = await this.ask(request, signal);
     // A missing key is a result too, so it must not come from another cell.
     const isResult = !answer.error || hasCode(answer.error, "notFound");
     if (answer.cell && isResult) await this.confirm(answer.cell, this.bulk, signal);

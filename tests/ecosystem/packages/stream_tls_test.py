@@ -141,6 +141,23 @@ def test_a_holder_keeps_its_lock_when_its_new_certificate_is_rejected(
     assert [len(refusals(client)) for client in clients] == [1] * len(clients)
 
 
+def test_readers_survive_the_ban_of_their_replaced_certificate(
+        connect_all, cell, ca, files, prefix):
+    old, key = ca.client("reader"), prefix + "key"
+    renew(files, old)
+    cell.change("key", "put", key, "first")
+    clients = connect_all(cell.endpoints, variables(files))
+    observations = [client.observe(prefix) for client in clients]
+    for observation in observations:
+        observation.next()
+    renew(files, ca.client("reader"))
+    time.sleep(1.1)  # the manual allows a second for the reload
+    cell.change("acl", "set", fingerprint(old), "", "none")
+    cell.change("key", "put", key, "second")
+    for client, observation in zip(clients, observations):
+        assert observation.next() == [client.get(key)]
+
+
 def test_a_client_keeps_its_certificate_until_a_key_of_another_type_is_complete(
         connect_all, cell, ca, prefix, tmp_path):
     """The files of a rotation are written one after the other."""

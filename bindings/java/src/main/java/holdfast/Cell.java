@@ -99,7 +99,9 @@ final class Cell {
 
   /** Reads from the client's own cell. The first read binds the client to a cell. */
   CompletableFuture<Answer> askOwn(Request request, Scope caller) {
-    return ask(request, caller).thenCompose(answer -> {
+    CompletableFuture<Answer> asked = ask(request, caller).thenCompose(answer ->
+        deniesOldFiles(answer) ? ask(request, caller) : CompletableFuture.completedFuture(answer));
+    return asked.thenCompose(answer -> {
       // A missing key is a result too, so it must not come from another cell.
       boolean isResult =
           answer.error() == null || HoldfastException.hasCode(answer.error(), "notFound");
@@ -107,6 +109,12 @@ final class Cell {
           ? confirm(answer.origin(), bulk, caller).thenApply(done -> answer)
           : CompletableFuture.completedFuture(answer);
     });
+  }
+
+  /** A ban of the old certificate often follows a rotation, and also fails the pending polls. */
+  private boolean deniesOldFiles(Answer answer) {
+    return HoldfastException.hasCode(answer.error(), "permissionDenied") && answer.files() != null
+        && answer.files() != credentials.current();
   }
 
   /** Sends a request that opens or closes a session, within the limit of MAX_OPENINGS. */
