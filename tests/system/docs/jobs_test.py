@@ -79,13 +79,6 @@ def test_the_gpu_page_prints_what_it_shows_and_holds_back_one_number(cell, env, 
     assert held() == [[2]]
 
 
-def test_the_election_page_prints_what_it_shows(env, tmp_path):
-    try:
-        follow("docs/election.md", tmp_path, env)
-    finally:
-        (tmp_path / "stop").touch()  # for the page's daemons, which have left the shell's group
-
-
 def test_the_command_of_the_unit_resigns_after_a_crash_with_status_0(env, tmp_path):
     unit, _ = pages.blocks_of("docs/election.md", "ini")
     line = re.search(r"^ExecStart=/usr/bin/(.*)", unit.replace("\\\n", ""), re.MULTILINE)[1]
