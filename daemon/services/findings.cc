@@ -448,7 +448,7 @@ void judge_clocks(const Facts& facts, Verdicts& out) {
         kWallClocksDiffer,
         fmt::format("wall clocks differ: by that of node {}, {}", facts.self.value,
                     clock.wall_trouble),
-        "Synchronize the clocks with NTP. Only the timestamps in the history depend on them.");
+        "Synchronize the clocks with NTP. Timestamps, certificates and restores depend on them.");
   }
   if (facts.timer_trouble.empty()) return;
   out.of_cell(kTimersDiffer, "timers don't fit: " + facts.timer_trouble,

@@ -74,7 +74,7 @@ class LockInfo:
     capacity: int
     holders: tuple[Holder, ...]  # in grant order
     waiters: tuple[Waiter, ...]  # in queue order, upgrades first
-    delay_remaining: float  # how long a lock-delay keeps it closed
+    delay_remaining: float  # how long a lock-delay or a forced release keeps it closed
     value: bytes | None
     revision: int
     # The true numbers: the cell cuts both lists where its answer would be too large.
