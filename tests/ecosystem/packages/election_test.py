@@ -4,7 +4,6 @@ The other candidates are Python's, which can also change its value during a term
 """
 
 import collections
-import functools
 import os
 import re
 import socket
@@ -16,7 +15,7 @@ import pytest
 from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
 from driver import LANGUAGES, Driver
-from gateway import Gateway
+from gateway import Gateway, LateResponse
 from http_api import Api, apis
 from locks_test import holders, leases_of
 from secured import Ca, SecuredCell, holdfast, variables
@@ -237,26 +236,15 @@ def test_a_change_right_after_a_read_is_not_missed(start, cell, gateway, name, r
 
 
 def test_a_late_response_brings_back_no_older_term(start, cell, name, rival, stack):
-    """The first gateway that is asked freezes with the response."""
-    python, first = rival(cell), threading.Lock()
+    python = rival(cell)
     python.campaign(b"old")
-    gateways = [stack.enter_context(Gateway(cell.endpoints)) for _ in range(2)]
-
-    def rule(_, forward, gateway):
-        response = forward()
-        if first.acquire(blocking=False):
-            gateway.freeze()
-        return response
-    for gateway in gateways:
-        gateway.intercept("lock", functools.partial(rule, gateway=gateway))
-    observation = start(",".join(each.address for each in gateways)).observe(name)
-    wait_for(first.locked, "the client reads the lock", 60)
+    late = LateResponse([stack.enter_context(Gateway(cell.endpoints)) for _ in range(2)], "lock")
+    observation = start(late.endpoints).observe(name)
+    late.wait()
     python.resign()
     python.campaign(b"new")
     await_value(observation, b"new")
-    for gateway in gateways:
-        gateway.thaw()
-        gateway.wait_until_read()
+    late.end()
     python.proclaim(b"last")
     assert observation.next().value == b"last"
 

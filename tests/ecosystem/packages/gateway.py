@@ -5,6 +5,7 @@ import asyncio
 import collections
 import contextlib
 import dataclasses
+import functools
 import http.client
 import json
 import socket
@@ -422,6 +423,32 @@ class Delay:
         """Opens, and waits until the node has responded to the requests that were held back."""
         self.open()
         wait_for(lambda: not self._unfinished, "the node responds", PATIENCE_S)
+
+
+class LateResponse:
+    """Whichever of these gateways first gets a request of the route freezes with its response,
+    until `end()`. The client must then use another one."""
+
+    def __init__(self, gateways, route):
+        self.endpoints = ",".join(each.address for each in gateways)
+        self._gateways, self._first = gateways, threading.Lock()
+        for gateway in gateways:
+            gateway.intercept(route, functools.partial(self._rule, gateway))
+
+    def _rule(self, gateway, _, forward):
+        response = forward()
+        if self._first.acquire(blocking=False):
+            gateway.freeze()
+        return response
+
+    def wait(self):
+        wait_for(self._first.locked, "the node responds to the first request", PATIENCE_S)
+
+    def end(self):
+        """Returns once the client has read the late response."""
+        for gateway in self._gateways:
+            gateway.thaw()
+            gateway.wait_until_read()
 
 
 def in_front_of(cell, stack, tls=None):

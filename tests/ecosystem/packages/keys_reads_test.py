@@ -1,16 +1,14 @@
 """Lists and observers whose pages are short, slow, or from different moments or cells."""
 
 import collections
-import functools
 import itertools
 import json
-import threading
 
 import pytest
 
 from cell import wait_for
 from cell_fixtures import cell_fixture
-from gateway import Delay, SlowLink
+from gateway import Delay, LateResponse, SlowLink
 from key_store import KeyStore
 from keys_driver import keys_in
 
@@ -152,24 +150,13 @@ def test_a_list_of_two_megabytes_finishes_on_a_slow_link(connect_all, gateways, 
 # -- observers -------------------------------------------------------------------------------------
 
 def test_a_late_page_brings_back_no_older_state(connect, new_gateway, store, prefix):
-    """The first gateway that is asked freezes with the page."""
-    key, gateways, first = prefix + "key", [new_gateway(), new_gateway()], threading.Lock()
+    key, late = prefix + "key", LateResponse([new_gateway(), new_gateway()], "keys")
     store.commit({key: b"old"})
-
-    def rule(_, forward, gateway):
-        response = forward()
-        if first.acquire(blocking=False):
-            gateway.freeze()
-        return response
-    for gateway in gateways:
-        gateway.intercept("keys", functools.partial(rule, gateway=gateway))
-    observation = connect(",".join(each.address for each in gateways)).observe(prefix)
-    wait_for(first.locked, "the client lists the keys", 60)
+    observation = connect(late.endpoints).observe(prefix)
+    late.wait()
     store.commit({key: b"new"})
     store.expect_latest(observation)
-    for gateway in gateways:
-        gateway.thaw()
-        gateway.wait_until_read()
+    late.end()
     store.commit({prefix + "last": b""})
     store.expect_latest(observation)
 
@@ -218,6 +205,22 @@ def test_an_observer_polls_instead_of_listing_again(client, gateway, store, pref
     assert len({each.path for each in gateway.requests_to("events")}) < 25
     client.call("close").ok()
     assert observation.reply().kind == "closed"
+
+
+def test_a_page_without_a_rules_version_causes_no_listing(client, gateway, store, prefix):
+    """During an upgrade, a follower forwards polls to a leader of 0.9.0."""
+    def rule(_, forward):
+        status, body = forward()
+        page = json.loads(body)
+        page.pop("rulesVersion", None)
+        return status, json.dumps(page).encode()
+    gateway.intercept("events", rule)
+    store.commit({prefix + "a": b""})
+    observation = client.observe(prefix)
+    for n in range(3):
+        store.expect_latest(observation)
+        store.commit({prefix + "a": b"%d" % n})
+    assert len(listings(gateway)) == 1
 
 
 def test_an_empty_response_of_a_proxy_is_not_an_empty_result(client, gateway, store, prefix):
