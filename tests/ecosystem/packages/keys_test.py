@@ -379,10 +379,10 @@ def test_ten_thousand_keys_are_listed_and_observed(connect_all, follower_first, 
 
 # -- failover --------------------------------------------------------------------------------------
 
-def test_a_commit_during_a_failover_is_applied_exactly_once(connect_all, prefix, stack):
+def test_a_commit_during_a_failover_is_applied_exactly_once(connect_all, daemon, prefix, stack):
     """Each client makes four writes, with and without a guard. The leader has applied two of them
     when it dies, and has proposed the others to followers that are paused."""
-    cell = stack.enter_context(cell_of(CURRENT, "1s"))
+    cell = stack.enter_context(cell_of(daemon, "1s"))
     store, leader = KeyStore(cell, prefix), cell.wait_leader()
     gateways = in_front_of(cell, stack)
     followers = [i for i in cell.nodes if i != leader]

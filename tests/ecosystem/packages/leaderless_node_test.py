@@ -1,6 +1,7 @@
 """Behind a load balancer, clients leave a node that responds but knows no leader."""
 
 import concurrent.futures
+import itertools
 import time
 
 import pytest
@@ -111,15 +112,19 @@ def test_a_client_leaves_a_stream_to_a_cut_off_node(start, cell, stack, name, is
 
 def test_a_client_leaves_a_node_that_stays_cut_off_after_an_outage(programs, cell, stack):
     """By the outage's end, all its streams lead there, and it has stopped dialling quickly."""
-    balancers, calls = [], {}
-    for language, program in programs.items():
+    balancers, clients = [], {}
+    for language, load in itertools.product(programs, ("one call", "many calls")):
         balancers.append(sticky := StickyBalancer(cell, stack))
         sticky.set_outage(True)
-        client = stack.enter_context(Driver(program, sticky.gateway.address))
-        calls[language] = client.call("describe", name="any")
-    time.sleep(4 * REJECTS_AFTER_S)
+        clients[language, load] = stack.enter_context(
+            Driver(programs[language], sticky.gateway.address))
+    calls = {who: client.call("describe", name="any") for who, client in clients.items()}
+    until = time.monotonic() + 4 * REJECTS_AFTER_S
+    while time.monotonic() < until:
+        time.sleep(0.3)
+        for language in programs:
+            clients[language, "many calls"].call("describe", name="any")
     for sticky in balancers:
         sticky.cut_off()
         sticky.set_outage(False)
-    assert {language: call.reply().kind for language, call in calls.items()} == dict.fromkeys(
-        programs, "ok")
+    assert {who: call.reply().kind for who, call in calls.items()} == dict.fromkeys(calls, "ok")

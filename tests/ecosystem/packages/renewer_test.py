@@ -13,7 +13,7 @@ import pytest
 
 from cell import wait_for
 from driver import LANGUAGES, Driver
-from gateway import Delay, Gateway
+from gateway import UNAVAILABLE, Delay, Gateway
 from http_api import apis
 from locks_test import leases_of
 
@@ -87,11 +87,34 @@ def test_many_holds_need_few_requests_and_few_connections_in_a_stall(in_each_lan
     in_each_language(scenario)
 
 
-def test_connections_that_went_silent_are_replaced(in_each_language):
+def test_retries_keep_no_fixed_interval(in_each_language):
+    """Without jitter, all clients would retry in step after an outage."""
     def scenario(service):
+        arrivals = []
+        service.gateway.rule = lambda *_: arrivals.append(time.monotonic()) or UNAVAILABLE
+        service.lock(ttl=4000)  # from the sixth on, its pauses are 0.1 to 0.2 s
+        wait_for(lambda: len(arrivals) >= 22, "the client retries", 60)
+        gaps = [later - earlier for earlier, later in itertools.pairwise(arrivals[6:22])]
+        assert max(gaps) - min(gaps) > 0.03, gaps
+    in_each_language(scenario)
+
+
+def test_connections_that_went_silent_are_replaced(in_each_language, api):
+    """A waiter's and an observer's long polls are lost with them, and later renewals are slow."""
+    def scenario(service):
+        client, election = service.client, f"silent/{service.client.process.pid}"
+        rival = api.open(ttlMs=600_000)
+        rival.hold({"name": election, "kind": "election"}, value="rival")
+        waiter = client.campaign(election, "next", ttl=600_000)
+        observation = client.observe(election)
+        assert observation.next().value == b"rival"
+        api.wait_waiters(election)
         service.hold(1)
         service.gateway.forget_connections()
+        service.gateway.batch_rule = lambda _, forward: time.sleep(0.225 * TTL_S) or forward()
+        rival.close()
         service.keeps_all()
+        assert waiter.token == observation.next().token
         service.gateway.steps.clear()
         service.hold(1, ttl=600_000)
         assert service.gateway.steps.count("acquire") == 1

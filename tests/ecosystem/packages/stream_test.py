@@ -12,8 +12,8 @@ import pytest
 from balancers import balancer
 from cell import ROOT, Cell, wait_for
 from environment import IS_LONG
-from gateway import Delay, SlowLink, in_front_of
-from http_api import Api
+from gateway import Delay, Gateway, SlowLink, in_front_of
+from http_api import Api, apis
 from keys_driver import SHORT_TTL_MS
 from late_proxy import LateProxy
 
@@ -170,6 +170,17 @@ def test_changes_go_to_the_leader_and_a_failover_needs_no_new_connection(connect
     successor = Api(cell.nodes[cell.wait_leader(other_than=leader)].address)
     for grant in grants:
         successor.get("verify", name=grant.driver.language, token=grant.token).ok()
+
+
+def test_an_unreachable_leader_causes_no_warning(connect_all, cell, prefix, stack):
+    """The followers forward the requests."""
+    leader, *followers = apis(cell)
+    unreachable = stack.enter_context(Gateway(leader.address))
+    unreachable.freeze()
+    for client in connect_all(endpoints_of([unreachable, *followers])):
+        for _ in range(5):
+            client.hold(prefix + "lock").release().ok()
+        assert client.get(prefix + "key") is None and not client.logged, client
 
 
 def test_renewals_do_not_queue_behind_writes_on_a_slow_link(connect_all, gateways, prefix):
