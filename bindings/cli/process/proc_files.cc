@@ -67,7 +67,7 @@ std::optional<ProcessInfo> read_process(pid_t pid) {
   text.substr(open + 1, close - open - 1).copy(info.name_bytes.data(), info.name_bytes.size() - 1);
   text.remove_prefix(close + 2);
 
-  std::array<std::string_view, 23> fields;  // numbered as in proc(5)
+  std::array<std::string_view, 34> fields;  // numbered as in proc(5)
   for (size_t i = 3; i < fields.size(); ++i) {
     fields[i] = text.substr(0, text.find(' '));
     text.remove_prefix(std::min(text.size(), fields[i].size() + 1));
@@ -81,6 +81,7 @@ std::optional<ProcessInfo> read_process(pid_t pid) {
   info.running = (fields[3] != "Z" && fields[3] != "X") || number_in<int>(fields[20]) > 1;
   info.stopped = fields[3] == "T" || fields[3] == "t";
   info.started = number_in<uint64_t>(fields[22]);
+  info.ignores_sigterm = (number_in<uint64_t>(fields[33]) >> (SIGTERM - 1) & 1) != 0;
   return info;
 }
 

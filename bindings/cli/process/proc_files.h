@@ -24,6 +24,7 @@ struct ProcessInfo {
   bool running = false;  // not a zombie
   bool stopped = false;  // by a signal or a debugger
   bool forked = false;   // a copy of its parent that has not called exec, such as a subshell
+  bool ignores_sigterm = false;
   std::array<char, 16> name_bytes{};
 
   std::string_view name() const { return name_bytes.data(); }

@@ -102,6 +102,7 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
 
   if (verdict.to_end.empty()) kill_at_.reset();
   if (kill_at_ && waited_ >= *kill_at_ && verdict.overdue.empty()) {
+    note_grace_over();
     for (const ProcessInfo& process : verdict.to_end) send_signal(process, SIGKILL);
     if (waited_ > *kill_at_ + std::chrono::seconds(1)) report_survivors(verdict.to_end, true);
   }
@@ -158,12 +159,18 @@ bool Leftovers::abandons(const ProcessInfo& survivor) const {
 
 void Leftovers::note_ended(const ProcessInfo& process) {
   const bool may_signal = send_signal(process, 0);
-  if (may_signal) note_cut_off();
+  // Python's resource tracker ignores SIGTERM, and exits by itself soon after the command.
+  if (may_signal && process.ignores_sigterm) has_ignored_sigterm_ = true;
+  if (may_signal && !process.ignores_sigterm) note_cut_off();
   if (may_signal && !contains(overdue_, process)) ended_.push_back(process);
 }
 
 void Leftovers::note_cut_off() {
   if (job_ == JobEnd::success && policy_.option == EndLeftovers::unset) has_cut_off_work_ = true;
+}
+
+void Leftovers::note_grace_over() {
+  if (has_ignored_sigterm_) note_cut_off();
 }
 
 void Leftovers::note_killed(pid_t pid) {

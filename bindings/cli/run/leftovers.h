@@ -34,6 +34,8 @@ class Leftovers {
   bool are_awaited(std::chrono::nanoseconds waited);
   // Call it after the wait. Records the remaining processes, and returns which ones to terminate.
   Reach take_stock();
+  // Call it when the remaining processes get SIGKILL.
+  void note_grace_over();
   // Call it for each child that died of the SIGKILL at the end of the kill grace.
   void note_killed(pid_t pid);
   // Reports the processes that survived SIGKILL: once while lockctl keeps the lock for them, and
@@ -86,6 +88,7 @@ class Leftovers {
   bool has_waited_ = false;
   bool had_hangup_ = false;
   bool has_cut_off_work_ = false;
+  bool has_ignored_sigterm_ = false;  // of a process that only SIGKILL can cut off
   bool has_offered_to_give_up_ = false;
   bool was_told_to_give_up_ = false;
   std::map<pid_t, std::chrono::nanoseconds> fed_at_;  // when each reader last had a writer

@@ -59,6 +59,13 @@ def test_a_process_in_the_background_is_ended(shell, script):
     assert ending_of(shell, "job")["note"].startswith("exit status 0; leftovers were ended: ")
 
 
+@pytest.mark.parametrize("seconds, grace, status", [(1, "20s", 0), (60, "200ms", UNFINISHED)])
+def test_a_helper_that_ignores_sigterm_fails_the_job_only_if_it_is_killed(shell, seconds, grace,
+                                                                          status):
+    assert shell.code("run", "job", "--ttl", "2m", "--kill-grace", grace, "--", "bash", "-c",
+                      f"trap '' TERM; sleep {seconds} &") == status
+
+
 @pytest.mark.parametrize("verb, for_helper", [("run", "group"), ("elect", "all")])
 def test_a_success_that_is_cut_off_names_the_process_and_the_options(shell, verb, for_helper):
     done = shell.run("-q", verb, "job", "--", "sh", "-c", "sleep 60 & echo $!")
