@@ -153,6 +153,12 @@ func (l *lease) noteFailure(err error) {
 	l.failure = err
 }
 
+func (l *lease) lastFailure() error {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	return l.failure
+}
+
 // end marks the lease as ended, which stops its renewals permanently. It sends no request.
 func (l *lease) end(why error) {
 	l.mutex.Lock()

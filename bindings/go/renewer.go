@@ -122,7 +122,11 @@ func (r *renewer) warn(overdue []*lease) {
 			atRisk = append(atRisk, lock)
 		}
 	}
-	r.cell.log.overdue(atRisk, r.cell.describeOutage())
+	causes := r.cell.describeOutage()
+	if err := overdue[0].lastFailure(); causes == "" && err != nil { // the cell has denied it
+		causes = printable(err.Error())
+	}
+	r.cell.log.overdue(atRisk, causes)
 }
 
 // isWanted is false once each lease has ended, or has been extended by a later request.

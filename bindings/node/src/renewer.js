@@ -70,7 +70,9 @@ class Renewer {
       while (ripe.length > 0) this._renew(ripe.splice(0, MAX_BATCH), at);
     }
     const atRisk = overdue.map(({ lock }) => lock).filter(Boolean);
-    if (overdue.length > 0) this._cell.log.overdue(atRisk, this._cell.outage.describe());
+    const { log, outage } = this._cell;
+    // Without an outage, the cell may have denied the renewal.
+    if (overdue[0]) log.overdue(atRisk, outage.describe() || outage.describe(overdue[0].failure));
     if (this._notBefore.size > 0) this.scanBy(next);
   }
 

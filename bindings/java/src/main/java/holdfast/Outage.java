@@ -68,7 +68,7 @@ final class Outage {
    * Lists each endpoint's failure, after the cause unless that is one of them. The cause may be
    * null. The result is empty if nothing has failed.
    */
-  private String describe(Throwable cause) {
+  String describe(Throwable cause) {
     List<Failure> all = failures;
     var parts = new ArrayList<String>();
     if (cause != null) {

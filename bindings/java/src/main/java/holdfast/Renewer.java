@@ -94,8 +94,9 @@ final class Renewer {
   private void warnIfOverdue(long nowMs) {
     List<Lease> overdue = leases.stream().filter(lease -> isOverdue(lease, nowMs)).toList();
     if (!overdue.isEmpty()) {
+      String causes = cell.outage.describe(); // without an outage, the cell may have denied it
       cell.log.overdue(overdue.stream().map(lease -> lease.lock).filter(lock -> lock != null)
-          .toList(), cell.outage.describe());
+          .toList(), causes.isEmpty() ? cell.outage.describe(overdue.get(0).failure) : causes);
     }
   }
 
