@@ -82,6 +82,7 @@ type stream struct {
 	progressAt          time.Duration // of the latest usable response or change of state
 	failedAt            time.Duration // of the latest failed attempt, or when it became stuck
 	responseTime        time.Duration // the latest one, except those of long polls
+	pingTime            time.Duration // the latest response time of a ping or the handshake
 
 	pending map[uint64]*attempt
 	lastID  uint64
@@ -148,14 +149,21 @@ func (s *stream) ping(at time.Duration) {
 	if s.pingedAt == 0 && !s.isDial() && s.phase != closed {
 		s.pingedAt = at
 		s.write(at, 0, "PING", nil)
-		s.set.reviewBy(at + s.allowance())
+		s.set.reviewBy(at + s.pingAllowance())
 	}
 }
 
 // allowance is how late a response may be. It grows for a distant or busy node, because the pings
 // of many clients would otherwise keep a busy node busy.
-func (s *stream) allowance() time.Duration {
-	return s.set.patience/2 + shorter(2*s.responseTime, maxPatiences*s.set.patience)
+func (s *stream) allowance() time.Duration { return s.allowanceFor(s.responseTime) }
+
+// pingAllowance stays short if only requests are slow, which leaves a holder time for a slow copy.
+func (s *stream) pingAllowance() time.Duration {
+	return s.allowanceFor(shorter(s.responseTime, s.pingTime))
+}
+
+func (s *stream) allowanceFor(responseTime time.Duration) time.Duration {
+	return s.set.patience/2 + shorter(2*responseTime, maxPatiences*s.set.patience)
 }
 
 // isElecting reports whether the node has only just lost its leader. The handshakes of a search
@@ -199,7 +207,7 @@ func (s *stream) checkTimes(at time.Duration) {
 			set.explainAddresses(at)
 			set.cell.noteAddress(s.address.target, nil)
 		}
-	} else if s.pingedAt != 0 && s.health != silent && set.isDue(at, s.pingedAt+s.allowance()) {
+	} else if s.pingedAt != 0 && s.health != silent && set.isDue(at, s.pingedAt+s.pingAllowance()) {
 		s.health = silent
 		for _, other := range set.streams { // a firewall may have dropped all connections
 			other.ping(at)
@@ -307,7 +315,7 @@ func (s *stream) hear(at time.Duration) (wasSilent bool) {
 		return false
 	}
 	if s.pingedAt != 0 {
-		s.responseTime = at - s.pingedAt
+		s.responseTime, s.pingTime = at-s.pingedAt, at-s.pingedAt
 	}
 	if s.heardAt, s.pingedAt = at, 0; len(s.pending) > 0 {
 		s.set.reviewBy(at + s.set.patience/2) // the allowance may have shrunk
@@ -350,6 +358,7 @@ func (s *stream) receiveState(at time.Duration, body []byte) (hasChanged bool, _
 	s.nodeState, s.isStuck, s.progressAt = state, false, at
 	if s.isDial() {
 		s.phase, s.responseTime, s.heardAt, s.sentAt = serving, at-s.heardAt, at, at
+		s.pingTime = s.responseTime
 		s.address.noteOpened(s)
 	}
 	return true, nil

@@ -62,6 +62,7 @@ class Stream {
     /** @type {number | undefined} set while a ping is pending */
     this._pingedAt = undefined;
     this._responseMs = 0; // the latest response time, except those of long polls
+    this._pingMs = 0; // the latest response time of a ping or the handshake
     this._stateText = "";
     /** @type {Map<number, Attempt>} */
     this._pending = new Map();
@@ -115,7 +116,7 @@ class Stream {
     this._pingedAt = at;
     this._write(at, "0 PING\n");
     this.connection.flush(); // the program may block the event loop for longer than the allowance
-    this.set.reviewBy(at + this._allowanceMs());
+    this.set.reviewBy(at + this._pingAllowanceMs());
   }
 
   /**
@@ -152,7 +153,8 @@ class Stream {
         set.explainAddresses(at);
         set.cell.outage.noteSilence(this.address.target);
       }
-    } else if (this.health !== Health.SILENT && set.isDue(at, this._pingedAt + allowanceMs)) {
+    } else if (this.health !== Health.SILENT &&
+        set.isDue(at, this._pingedAt + this._pingAllowanceMs())) {
       this.health = Health.SILENT;
       for (const other of set.streams) other.ping(at); // a firewall may have dropped them all
     }
@@ -211,7 +213,7 @@ class Stream {
   onBytes() {
     if (this.isDial()) return;
     const at = this.heardAt = now();
-    if (this._pingedAt !== undefined) this._responseMs = at - this._pingedAt;
+    if (this._pingedAt !== undefined) this._responseMs = this._pingMs = at - this._pingedAt;
     this._pingedAt = undefined;
     // The allowance may have shrunk.
     if (this._pending.size > 0) this.set.reviewBy(at + this.set.patienceMs / 2);
@@ -246,7 +248,8 @@ class Stream {
     if (!isCellId(state.cell)) return this.onClosed(notANode(text));
     [this.state, this._stateText, this.isStuck, this.progressAt] = [state, text, false, at];
     if (this.isDial()) {
-      [this.phase, this._responseMs] = ["serving", at - this.heardAt];
+      this.phase = "serving";
+      this._responseMs = this._pingMs = at - this.heardAt;
       this.heardAt = this._sentAt = at;
       this.address.noteOpened(this);
     }
@@ -257,9 +260,14 @@ class Stream {
    * Returns how late a response may be. That grows for a distant or busy node, because the pings of
    * many clients would otherwise keep a busy node busy.
    */
-  _allowanceMs() {
+  _allowanceMs(responseMs = this._responseMs) {
     const { patienceMs } = this.set;
-    return patienceMs / 2 + Math.min(2 * this._responseMs, MAX_PATIENCES * patienceMs);
+    return patienceMs / 2 + Math.min(2 * responseMs, MAX_PATIENCES * patienceMs);
+  }
+
+  /** Stays short if only requests are slow, which leaves a holder time for a slow copy. */
+  _pingAllowanceMs() {
+    return this._allowanceMs(Math.min(this._responseMs, this._pingMs));
   }
 
   /**

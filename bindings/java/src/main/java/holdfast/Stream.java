@@ -63,6 +63,7 @@ final class Stream implements WebSocket.Listener {
   private long progressAtMs; // of the latest usable response or change of state
   private long failedAtMs = LONG_AGO; // of the latest failed attempt
   private long responseTimeMs; // the latest one, except those of long polls
+  private long pingTimeMs; // the latest response time of a ping or the handshake
 
   /** Starts to dial. */
   Stream(Streams set, Address address, long nowMs) {
@@ -122,7 +123,7 @@ final class Stream implements WebSocket.Listener {
     if (pingedAtMs == NEVER && !isDial() && phase != Phase.CLOSED) {
       pingedAtMs = nowMs;
       write(nowMs, "0 PING\n");
-      set.reviewBy(nowMs + allowanceMs());
+      set.reviewBy(nowMs + pingAllowanceMs());
     }
   }
 
@@ -144,7 +145,16 @@ final class Stream implements WebSocket.Listener {
    * many clients would otherwise keep a busy node busy.
    */
   private long allowanceMs() {
-    return set.patienceMs / 2 + min(2 * responseTimeMs, MAX_PATIENCES * set.patienceMs);
+    return allowanceForMs(responseTimeMs);
+  }
+
+  /** Stays short if only requests are slow, which leaves a holder time for a slow copy. */
+  private long pingAllowanceMs() {
+    return allowanceForMs(min(responseTimeMs, pingTimeMs));
+  }
+
+  private long allowanceForMs(long responseMs) {
+    return set.patienceMs / 2 + min(2 * responseMs, MAX_PATIENCES * set.patienceMs);
   }
 
   /** Pings, and notices a stream that has timed out, or has become silent or stuck. */
@@ -186,7 +196,7 @@ final class Stream implements WebSocket.Listener {
         set.explainAddresses(nowMs);
         set.cell.outage.noteSilence(address.target);
       }
-    } else if (health != Health.SILENT && set.isDue(nowMs, pingedAtMs + allowanceMs())) {
+    } else if (health != Health.SILENT && set.isDue(nowMs, pingedAtMs + pingAllowanceMs())) {
       health = Health.SILENT;
       set.streams.forEach(other -> other.ping(nowMs)); // a firewall may have dropped them all
     }
@@ -317,6 +327,7 @@ final class Stream implements WebSocket.Listener {
   private void hear(long nowMs) {
     if (pingedAtMs != NEVER) {
       responseTimeMs = nowMs - pingedAtMs;
+      pingTimeMs = responseTimeMs;
     }
     heardAtMs = nowMs;
     pingedAtMs = NEVER;
@@ -361,6 +372,7 @@ final class Stream implements WebSocket.Listener {
     if (isDial()) {
       phase = Phase.SERVING;
       responseTimeMs = nowMs - heardAtMs;
+      pingTimeMs = responseTimeMs;
       heardAtMs = nowMs;
       sentAtMs = nowMs;
       address.noteOpened(this);
