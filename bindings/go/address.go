@@ -22,11 +22,12 @@ const (
 type addressState int
 
 const (
-	addressNew      addressState = iota // not dialled with the current TLS files
-	addressServed                       // has a serving stream that isn't silent
-	addressRetiring                     // has a retiring one that isn't silent
-	addressSilent                       // has only silent streams
-	addressRefused                      // has no stream, and its latest dial was refused
+	addressNew       addressState = iota // not dialled with the current TLS files
+	addressServed                        // has a serving stream that isn't silent
+	addressRetiring                      // has a retiring one that isn't silent
+	addressReplacing                     // has both, because the serving one is degraded
+	addressSilent                        // has only silent streams
+	addressRefused                       // has no stream, and its latest dial was refused
 	addressDown
 )
 
@@ -87,8 +88,10 @@ func (a *address) dialRule(state addressState, needs demand) (limit int, pause t
 			return limit, a.slowPause()
 		}
 		return limit, a.quickPause(needs)
+	case state == addressReplacing: // redial
+		return quickDials, a.quickPause(needs)
 	case state == addressRetiring: // replace
-		return 1, replaceEvery
+		return quickDials, replaceEvery
 	case hasNoStream: // restore
 		return 1, a.slowPause()
 	case !needs.hasMajority && a.duplicates < maxDuplicates: // spare
@@ -173,22 +176,27 @@ func (a *address) state() addressState {
 	if a.latest == noDial || a.files != a.currentFiles() {
 		return addressNew
 	}
-	state := addressDown
-	if a.latest == dialFailed && isRefusal(a.failure) {
-		state = addressRefused
-	}
+	var hasServing, hasRetiring, hasSilent bool
 	for _, s := range a.set.streams {
-		switch {
-		case s.address != a || !s.takesRequests():
-		case s.health != silent && s.phase == serving:
-			return addressServed
-		case s.health != silent:
-			state = addressRetiring
-		case state != addressRetiring:
-			state = addressSilent
+		if s.address == a && s.takesRequests() {
+			hasServing = hasServing || s.health != silent && s.phase == serving
+			hasRetiring = hasRetiring || s.health != silent && s.phase == retiring
+			hasSilent = hasSilent || s.health == silent
 		}
 	}
-	return state
+	switch {
+	case hasServing && hasRetiring:
+		return addressReplacing
+	case hasServing:
+		return addressServed
+	case hasRetiring:
+		return addressRetiring
+	case hasSilent:
+		return addressSilent
+	case a.latest == dialFailed && isRefusal(a.failure):
+		return addressRefused
+	}
+	return addressDown
 }
 
 // dials returns the pending ones, oldest first.

@@ -56,8 +56,9 @@ class Address {
     if (this._latest === "none" || this.files !== this.currentFiles()) return "new";
     const open = this._open();
     const responsive = open.filter(({ health }) => health !== Health.SILENT);
-    if (responsive.some(({ phase }) => phase === "serving")) return "served";
-    if (responsive.length > 0) return "retiring";
+    const phases = new Set(responsive.map(({ phase }) => phase));
+    if (phases.has("serving")) return phases.has("retiring") ? "replacing" : "served";
+    if (phases.has("retiring")) return "retiring";
     if (open.length > 0) return "silent";
     return this._latest === "failed" && isRefusal(this.failure) ? "refused" : "down";
   }
@@ -146,7 +147,8 @@ class Address {
       const limit = this._firstHandshake() ? 1 : QUICK_DIALS;
       return { limit, pauseMs: this._latest === "cancelled" ? slowMs : quickMs };
     }
-    if (state === "retiring") return { limit: 1, pauseMs: REPLACE_EVERY_MS }; // replace
+    if (state === "replacing") return { limit: QUICK_DIALS, pauseMs: quickMs }; // redial
+    if (state === "retiring") return { limit: QUICK_DIALS, pauseMs: REPLACE_EVERY_MS }; // replace
     if (hasNoStream) return { limit: 1, pauseMs: slowMs }; // restore
     if (!hasMajority && this._duplicates < MAX_DUPLICATES) {
       return { limit: 1, pauseMs: slowMs }; // spare

@@ -146,8 +146,8 @@ class Cell {
    */
   async read(request, signal) {
     let answer = await this.ask(request, signal);
-    // A ban of the old certificate often follows a rotation, and also fails the pending polls.
-    if (hasCode(answer.error, "permissionDenied") && answer.files &&
+    // The old certificate's ban or expiry often follows a rotation, and fails the pending polls.
+    if (hasCode(answer.error, "permissionDenied", "unauthenticated") && answer.files &&
         answer.files !== this.credentials.current()) answer = await this.ask(request, signal);
     // A missing key is a result too, so it must not come from another cell.
     const isResult = !answer.error || hasCode(answer.error, "notFound");

@@ -8,6 +8,8 @@ const { Alarm } = require("./alarm.js");
 const { NO_CELL } = require("./answer.js");
 const { now } = require("./clock.js");
 const { keepAlive } = require("./keep_alive.js");
+const { DEFAULT_TTL_MS } = require("./options.js");
+const { patienceFor } = require("./pace.js");
 const { Health } = require("./stream.js");
 
 const IDLE_TIMEOUT_MS = 60000; // a set closes its streams this long after its last request
@@ -42,7 +44,7 @@ class Streams {
     /** @type {object | undefined} */
     this.files = undefined;
     /** The shortest since the set last had no request. */
-    this.patienceMs = Infinity;
+    this.patienceMs = patienceFor(DEFAULT_TTL_MS);
     /** When the latest request began. */
     this.askedAt = -Infinity;
     this._usedAt = -Infinity;

@@ -76,6 +76,16 @@ def test_a_caller_with_an_unknown_host_fails_at_once(start, stack, tmp_path):
     assert reply.kind == "failed" and "http-hosts" in reply.text and "WebSocket" not in reply.text
 
 
+def test_a_holder_warns_that_its_renewal_is_denied(connect_all, cell, ca, prefix):
+    clients = connect_all(cell.endpoints, variables(ca.client("demoted")))
+    for client in clients:
+        client.hold(prefix + client.language, ttl=TTL_S * 1000)
+    cell.change("acl", "set", "demoted", prefix, "none")
+    for client in clients:
+        warning = wait_for(lambda client=client: client.logged, "it warns")[0]
+        assert "overdue" in warning and "demoted" in warning, warning
+
+
 def test_a_banned_caller_fails_at_once_until_the_ban_is_lifted(connect_all, cell, ca, prefix):
     env = variables(ca.client("banned"))
     connected = connect_all(cell.endpoints, env)
@@ -143,16 +153,17 @@ def test_a_holder_keeps_its_lock_when_its_new_certificate_is_rejected(
 
 def test_readers_survive_the_ban_of_their_replaced_certificate(
         connect_all, cell, ca, files, prefix):
-    old, key = ca.client("reader"), prefix + "key"
-    renew(files, old)
+    renew(files, ca.client("reader"))
+    old, key = fingerprint(files), prefix + "key"
     cell.change("key", "put", key, "first")
     clients = connect_all(cell.endpoints, variables(files))
     observations = [client.observe(prefix) for client in clients]
     for observation in observations:
         observation.next()
+    time.sleep(1)  # the ban should meet polls that were sent with the old certificate
     renew(files, ca.client("reader"))
     time.sleep(1.1)  # the manual allows a second for the reload
-    cell.change("acl", "set", fingerprint(old), "", "none")
+    cell.change("acl", "set", old, "", "none")
     cell.change("key", "put", key, "second")
     for client, observation in zip(clients, observations):
         assert observation.next() == [client.get(key)]

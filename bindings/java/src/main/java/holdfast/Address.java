@@ -23,6 +23,7 @@ final class Address {
     NEW, // not dialled with the current TLS files
     SERVED, // has a serving stream that isn't silent
     RETIRING, // has a retiring one that isn't silent
+    REPLACING, // has both, because the serving one is degraded
     SILENT, // has only silent streams
     REFUSED, // has no stream, and its latest dial was refused
     DOWN
@@ -80,8 +81,10 @@ final class Address {
       // the node is probably busy, and will be silent again and again.
       return new Rule(firstHandshake() == null ? QUICK_DIALS : 1,
           latest == Event.DIAL_CANCELLED ? slowPauseMs() : quickPauseMs(needs));
+    } else if (state == State.REPLACING) { // redial
+      return new Rule(QUICK_DIALS, quickPauseMs(needs));
     } else if (state == State.RETIRING) { // replace
-      return new Rule(1, REPLACE_EVERY_MS);
+      return new Rule(QUICK_DIALS, REPLACE_EVERY_MS);
     } else if (hasNoStream) { // restore
       return new Rule(1, slowPauseMs());
     } else if (!needs.hasMajority && duplicates < MAX_DUPLICATES) { // spare
@@ -168,18 +171,15 @@ final class Address {
     if (latest == Event.NO_DIAL || files != set.files) {
       return State.NEW;
     }
-    boolean isRefused = latest == Event.DIAL_FAILED && failure instanceof Refusal;
-    State state = isRefused ? State.REFUSED : State.DOWN;
-    for (Stream stream : openStreams()) {
-      if (stream.health != Health.SILENT && stream.phase == Phase.SERVING) {
-        return State.SERVED;
-      } else if (stream.health != Health.SILENT) {
-        state = State.RETIRING;
-      } else if (state != State.RETIRING) {
-        state = State.SILENT;
-      }
+    List<Stream> open = openStreams();
+    List<Phase> responsive =
+        open.stream().filter(s -> s.health != Health.SILENT).map(s -> s.phase).toList();
+    if (responsive.contains(Phase.SERVING)) {
+      return responsive.contains(Phase.RETIRING) ? State.REPLACING : State.SERVED;
+    } else if (!open.isEmpty()) {
+      return responsive.isEmpty() ? State.SILENT : State.RETIRING;
     }
-    return state;
+    return latest == Event.DIAL_FAILED && failure instanceof Refusal ? State.REFUSED : State.DOWN;
   }
 
   private List<Stream> openStreams() {

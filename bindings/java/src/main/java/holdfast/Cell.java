@@ -111,10 +111,10 @@ final class Cell {
     });
   }
 
-  /** A ban of the old certificate often follows a rotation, and also fails the pending polls. */
+  /** The old certificate's ban or expiry often follows a rotation, and fails the pending polls. */
   private boolean deniesOldFiles(Answer answer) {
-    return HoldfastException.hasCode(answer.error(), "permissionDenied") && answer.files() != null
-        && answer.files() != credentials.current();
+    return HoldfastException.hasCode(answer.error(), "permissionDenied", "unauthenticated")
+        && answer.files() != null && answer.files() != credentials.current();
   }
 
   /** Sends a request that opens or closes a session, within the limit of MAX_OPENINGS. */
