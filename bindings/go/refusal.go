@@ -21,14 +21,19 @@ type upgradeError struct {
 	status    int
 	cell      string // from the Holdfast-Cell header, or empty
 	body      []byte
-	rejection *Error // set if a node has rejected the client itself, as for a ban
+	fromNode  *Error // set if the body is a node's error
+	rejection *Error // set if that error rejects the client itself, as for a ban
 }
 
 func newUpgradeError(status int, cell string, body []byte) *upgradeError {
 	e := &upgradeError{status: status, cell: strings.ToLower(cell), body: body}
 	var got answer
+	if json.Unmarshal(body, &got) != nil || got.Error == nil || got.Error.Code == "" {
+		return e
+	}
+	e.fromNode = got.Error
 	if (status == http.StatusForbidden || status == http.StatusMisdirectedRequest) &&
-		json.Unmarshal(body, &got) == nil && got.Error != nil && finalCodes[got.Error.Code] == status {
+		finalCodes[got.Error.Code] == status {
 		e.rejection = got.Error
 	}
 	return e
@@ -39,6 +44,9 @@ func (e *upgradeError) Error() string {
 		return e.rejection.Error()
 	}
 	response := fmt.Sprintf("HTTP %d: %.200q", e.status, e.body)
+	if e.fromNode != nil {
+		response = fmt.Sprintf("HTTP %d: %v", e.status, e.fromNode)
+	}
 	if e.isTemporary() {
 		return response
 	}

@@ -261,3 +261,15 @@ func TestARejectedUpgradeIsTheErrorOfItsNode(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailedUpgradeQuotesANodesErrorWithoutJSON(t *testing.T) {
+	ctx, c := begin(t), connect(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprint(w, `{"error":{"code":"notFound","message":"no such\nroute"}}`)
+	}))
+	_, err := c.Lock(ctx, t.Name())
+	if !errors.Is(err, holdfast.ErrUnavailable) || codeOf(err) != "" ||
+		!strings.HasSuffix(err.Error(), `WebSockets: HTTP 404: notFound: no such\nroute`) {
+		t.Error(err)
+	}
+}
