@@ -2,7 +2,6 @@ package holdfast
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 )
 
@@ -211,8 +210,7 @@ func (g *Grant) whyNotHeld() error {
 // txnRequest gives the transaction the session's next seq.
 func (s *Session) txnRequest(body *change) request {
 	body.Seq = s.seq.Add(1)
-	text, _ := json.Marshal(body) // can't fail: only strings, numbers and lists
-	r := s.lease.request("/txn", encoded(text))
+	r := s.lease.request("/txn", body)
 	r.isAboutKeys = true
 	return r
 }

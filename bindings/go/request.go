@@ -29,9 +29,6 @@ type request struct {
 	isAboutKeys bool // the response is a keysAnswer
 }
 
-// encoded is the body of a request that is already JSON.
-type encoded []byte
-
 // message is a request as a stream sends it, without an ID.
 type message struct {
 	line string
@@ -56,8 +53,6 @@ func (r *request) encode() message {
 		if r.wait > 0 {
 			m.line += fmt.Sprintf("&waitMs=%d", r.wait.Milliseconds())
 		}
-	case encoded:
-		m.body = body
 	case *change:
 		waiting := *body
 		waiting.WaitMs = r.wait.Milliseconds()
