@@ -31,7 +31,7 @@ func (o *keysObserver) run(ctx context.Context) error {
 	err := m.load(ctx)
 	for err == nil {
 		if err = o.report(m.keys); err == nil {
-			err = m.follow(ctx, longestWait)
+			err = m.follow(ctx)
 		}
 	}
 	return err

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"sort"
-	"time"
 )
 
 // What a key or an event costs in a page, beyond its name and value.
@@ -64,9 +63,9 @@ func (m *mirror) loadOnce(ctx context.Context) error {
 }
 
 // follow waits for events, and brings the copy up to date.
-func (m *mirror) follow(ctx context.Context, wait time.Duration) error {
+func (m *mirror) follow(ctx context.Context) error {
 	began := now()
-	err := m.followEvents(ctx, wait)
+	err := m.followEvents(ctx)
 	if !isOutdated(err) {
 		return err
 	}
@@ -74,9 +73,9 @@ func (m *mirror) follow(ctx context.Context, wait time.Duration) error {
 	return m.load(ctx)
 }
 
-func (m *mirror) followEvents(ctx context.Context, wait time.Duration) error {
+func (m *mirror) followEvents(ctx context.Context) error {
 	poll := m.eventsUpTo(m.cursor)
-	poll.wait = wait
+	poll.wait = longestWait
 	page, err := m.page(ctx, poll)
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ async function* followKeys(cell, prefix, signals) {
     yield [...reported];
     for (let earlyResponses = 0; areSame(reported, mirror.keys);) {
       const began = now();
-      const hadEvents = await mirror.follow(LONGEST_WAIT_MS);
+      const hadEvents = await mirror.follow();
       if (hadEvents || now() >= began + LONGEST_WAIT_MS) earlyResponses = 0;
       else await pauseAfterFutile(++earlyResponses, signals);
     }

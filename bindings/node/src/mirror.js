@@ -4,6 +4,7 @@
 const { Buffer } = require("node:buffer");
 const { hasCode } = require("./errors.js");
 const { checkPage, pauseAfterFutile } = require("./observer.js");
+const { LONGEST_WAIT_MS } = require("./pace.js");
 
 /**
  * @typedef {import("../index").KeyValue} KeyValue
@@ -116,12 +117,11 @@ class Mirror {
 
   /**
    * Waits for events, and brings the copy up to date.
-   * @param {number} waitMs
    * @returns {Promise<boolean>} true if it has received events, even if only those of locks
    */
-  async follow(waitMs) {
+  async follow() {
     try {
-      return await this._poll(waitMs);
+      return await this._poll();
     } catch (error) {
       if (!isOutdated(error)) throw error;
     }
@@ -145,9 +145,8 @@ class Mirror {
     }
   }
 
-  /** @param {number} waitMs */
-  async _poll(waitMs) {
-    const page = await this._listEvents(this._cursor, waitMs);
+  async _poll() {
+    const page = await this._listEvents(this._cursor, LONGEST_WAIT_MS);
     // After the cursor 0 of an empty cell, a node omits compacted events without an error.
     if (this._cursor === 0n && page.revision > 0n) await this.load();
     else if (page.more) await this._catchUp(page);

@@ -44,8 +44,8 @@ final class KeyReads {
         page -> isPage(page, "revision"));
   }
 
-  static Request poll(String prefix, long cursor, long waitMs) throws HoldfastException {
-    return events(prefix, cursor, Map.of("waitMs", waitMs), cursor);
+  static Request poll(String prefix, long cursor) throws HoldfastException {
+    return events(prefix, cursor, Map.of("waitMs", ObserverReads.LONG_POLL_MS), cursor);
   }
 
   /** Reads the next events, when the cell is known to have revisions above the cursor. */

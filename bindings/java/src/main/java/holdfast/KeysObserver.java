@@ -80,7 +80,7 @@ public final class KeysObserver implements AutoCloseable {
 
   private void poll() throws HoldfastException, InterruptedException {
     long cursor = mirror.cursor();
-    Answer page = reads.read(KeyReads.poll(prefix, cursor, ObserverReads.LONG_POLL_MS));
+    Answer page = reads.read(KeyReads.poll(prefix, cursor));
     mirror.checkRules(page);
     if (page.list("items").isEmpty()) {
       // Don't spin if a proxy responds without waiting.

@@ -69,7 +69,7 @@ public final class LeaderObserver implements AutoCloseable {
     } else if (mayHaveChanged) {
       return readState();
     } else {
-      Answer events = reads.read(Reads.events(name, cursor, ObserverReads.LONG_POLL_MS));
+      Answer events = reads.read(Reads.events(name, cursor));
       // A new cell's cursor is 0, and a poll from 0 omits compacted events without an error. After
       // such a poll, read the lock even if no event arrived.
       mayHaveChanged = !events.list("items").isEmpty() || cursor.equals("0");

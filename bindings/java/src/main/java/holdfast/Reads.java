@@ -29,9 +29,9 @@ final class Reads {
     return requiring("revision", get("/v1/keys?limit=1&prefix=" + encoded(name), Map.of()));
   }
 
-  static Request events(String name, String cursor, long waitMs) throws HoldfastException {
+  static Request events(String name, String cursor) throws HoldfastException {
     String path = "/v1/events?name=" + encoded(name) + "&after=" + cursor + "&limit=" + MAX_EVENTS;
-    return requiring("upto", get(path, Map.of("waitMs", waitMs)));
+    return requiring("upto", get(path, Map.of("waitMs", ObserverReads.LONG_POLL_MS)));
   }
 
   /** Runs the read on the loop, and cancels it if this thread is interrupted. */

@@ -66,7 +66,7 @@ final class Threads {
    * The threads serve all callers, so they inherit no caller's InheritableThreadLocal values or
    * class loader. In a container, they may outlive the application that happened to start them.
    */
-  static ThreadFactory daemons(String name) {
+  private static ThreadFactory daemons(String name) {
     return task -> {
       Thread thread = withoutCallersClasses(() -> new Thread(null, task, name, 0, false));
       thread.setContextClassLoader(Threads.class.getClassLoader());
