@@ -75,37 +75,35 @@ func (l *logger) unanswered(name, causes string) {
 	if causes != "" {
 		why = ": " + causes
 	}
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	l.enqueue(fmt.Sprintf("the observer of %q has had no response for %.0f s%s",
+	l.warn(fmt.Sprintf("the observer of %q has had no response for %.0f s%s",
 		name, giveUpAfter.Seconds(), why))
 }
 
 func (l *logger) stalledWrite(lock string, cause error) {
-	line := fmt.Sprintf("a write under the lock %q has been retried for %.0f s: %s",
-		lock, giveUpAfter.Seconds(), printable(cause.Error()))
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	l.enqueue(line)
+	l.warn(fmt.Sprintf("a write under the lock %q has been retried for %.0f s: %s",
+		lock, giveUpAfter.Seconds(), printable(cause.Error())))
 }
 
 func (l *logger) irreplaceable(refusal error) {
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	l.enqueue("a new connection was refused, so the client depends on its old one: " +
+	l.warn("a new connection was refused, so the client depends on its old one: " +
 		printable(refusal.Error()))
 }
 
 func (l *logger) election(name, what string, cause error) {
-	// The application's Error method must not run under the mutex, which renewals need.
 	l.electionLine(name, printable(withCause(what, cause)))
 }
 
 // electionLine takes text that is already escaped.
 func (l *logger) electionLine(name, text string) {
+	l.warn(fmt.Sprintf("election %q: %s", name, text))
+}
+
+// warn takes a complete line, because the application's Error method must not run under the mutex,
+// which renewals need.
+func (l *logger) warn(line string) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	l.enqueue(fmt.Sprintf("election %q: %s", name, text))
+	l.enqueue(line)
 }
 
 func (l *logger) lost(h hold, cause error) {

@@ -64,9 +64,7 @@ final class Reads {
   }
 
   static String encoded(String name) throws HoldfastException {
-    if (!StandardCharsets.UTF_8.newEncoder().canEncode(name)) {
-      throw new HoldfastException("invalidArgument", "the name must be valid Unicode", null);
-    }
+    KeyLimits.utf8("name", name); // URLEncoder would replace an unpaired surrogate
     return URLEncoder.encode(name, StandardCharsets.UTF_8).replace("+", "%20");
   }
 }
