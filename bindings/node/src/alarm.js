@@ -1,15 +1,15 @@
 // A timer that several deadlines share. It doesn't keep the process alive.
 "use strict";
 
+const { AsyncLocalStorage } = require("node:async_hooks");
 const { clearTimeout: clearOfLoading, setTimeout: setOfLoading } = require("node:timers");
 const { now } = require("./clock.js");
-const { captureContext } = require("./context.js");
 
 class Alarm {
   /** @param {() => void} ring runs in the current context */
   constructor(ring) {
     this._ring = ring;
-    this._inBackground = captureContext();
+    this._inBackground = AsyncLocalStorage.snapshot();
     this._at = Infinity;
     this._setTimeout = setTimeout;
     /** @type {(() => void)[]} */

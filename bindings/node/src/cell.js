@@ -1,9 +1,9 @@
 // Sends requests to the endpoints, and tracks which cell they belong to.
 "use strict";
 
+const { AsyncLocalStorage } = require("node:async_hooks");
 const { Scope, abortable, scoped } = require("./abort.js");
 const { NO_CELL, OtherCell } = require("./answer.js");
-const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
 const { parseEndpoints } = require("./endpoint.js");
 const { closed, hasCode, noteUnanswered, unavailable } = require("./errors.js");
@@ -38,8 +38,12 @@ class Cell {
     /** @type {Survey | undefined} the one that is running */
     this.survey = undefined;
     this.log = log;
-    /** Runs shared work outside the calling task's AsyncLocalStorage context. */
-    this.inBackground = captureContext();
+    /**
+     * Runs the work that callers share in the AsyncLocalStorage context of connect(), and not in
+     * that of a caller. The client's other components take the same snapshot in their constructors.
+     * @type {<T>(work: () => T) => T}
+     */
+    this.inBackground = AsyncLocalStorage.snapshot();
     /** Aborts when the client closes. */
     this.signal = new Scope();
     /** @type {Streams} */

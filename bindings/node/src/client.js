@@ -5,7 +5,6 @@ const { Scope, scoped } = require("./abort.js");
 const { Cell } = require("./cell.js");
 const { now } = require("./clock.js");
 const { describe } = require("./describe.js");
-const { makeDisposable } = require("./dispose.js");
 const { leader, observe } = require("./election.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
 const { Grant, releaseAfterWork } = require("./grant.js");
@@ -129,6 +128,10 @@ class Client {
     await this._pool.close();
   }
 
+  [Symbol.asyncDispose]() {
+    return this.close();
+  }
+
   /**
    * @param {string} name
    * @param {Call} call
@@ -172,7 +175,5 @@ class Client {
     }, limit);
   }
 }
-
-makeDisposable(Client, (client) => client.close());
 
 module.exports = { Client };

@@ -1,10 +1,10 @@
 // One configured endpoint, and the addresses that its host name resolves to.
 "use strict";
 
+const { AsyncLocalStorage } = require("node:async_hooks");
 const { lookup } = require("node:dns/promises");
 const { isIP } = require("node:net");
 const { now } = require("./clock.js");
-const { captureContext } = require("./context.js");
 const { invalid } = require("./errors.js");
 const { quoted } = require("./message.js");
 
@@ -53,7 +53,7 @@ class Endpoint {
     /** True if the first lookup has finished, or none is needed. */
     this.isResolved = this.isSocket || !!isIP(this._host);
     this._resolveAt = this.isResolved ? Infinity : -Infinity;
-    this._inBackground = captureContext();
+    this._inBackground = AsyncLocalStorage.snapshot();
   }
 
   /**

@@ -4,7 +4,6 @@
 const { abortable, onAbort, scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
-const { makeDisposable } = require("./dispose.js");
 const { HoldfastError, hasCode, lost, nameLoss } = require("./errors.js");
 
 // How long release() waits for the session's deletion after a forced release.
@@ -60,6 +59,11 @@ class Grant {
   release() {
     this._released = this._released || this._giveBack();
     return this._released;
+  }
+
+  [Symbol.asyncDispose]() {
+    // If the application has called release(), that call has already reported the outcome.
+    return this._released ? this._released.catch(() => {}) : releaseAfterWork(this);
   }
 
   async _giveBack() {
@@ -148,9 +152,5 @@ async function releaseAfterWork(grant) {
     if (hasCode(error, "leaseLost")) throw error;
   });
 }
-
-// If the application has called release(), that call has already reported the outcome.
-makeDisposable(Grant, (grant) =>
-  (grant._released ? grant._released.catch(() => {}) : releaseAfterWork(grant)));
 
 module.exports = { Grant, releaseAfterWork };

@@ -1,8 +1,8 @@
 // The client's warnings. They are rate-limited, because one outage may lose thousands of locks.
 "use strict";
 
+const { AsyncLocalStorage } = require("node:async_hooks");
 const { now } = require("./clock.js");
-const { captureContext } = require("./context.js");
 const { printable, quoted } = require("./message.js");
 
 const WINDOW_MS = 10000;
@@ -22,7 +22,7 @@ class Log {
   /** @param {import("../index").Logger} logger */
   constructor(logger) {
     this._logger = logger;
-    this._inBackground = captureContext();
+    this._inBackground = AsyncLocalStorage.snapshot();
     /** @type {Set<string>} */
     this._warnedOf = new Set();
     this._overdueAt = -Infinity;

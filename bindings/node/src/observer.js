@@ -3,7 +3,6 @@
 
 const { Scope, sleep } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
-const { makeDisposable } = require("./dispose.js");
 const { DEFAULT_TTL_MS } = require("./options.js");
 const { jitter, pauseAfter } = require("./pace.js");
 
@@ -95,8 +94,10 @@ function makeObserver(follow) {
     [Symbol.asyncIterator]() {
       return this;
     },
+    async [Symbol.asyncDispose]() {
+      await observer.return();
+    },
   };
-  makeDisposable({ prototype: observer }, async () => { await observer.return(); });
   return observer;
 }
 

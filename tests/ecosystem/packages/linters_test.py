@@ -31,6 +31,7 @@ declare module "node:http" {
   type IncomingMessage = any; type ClientRequest = any; const Agent: any, request: any;
 }
 declare const process: any;
+interface SymbolConstructor { readonly asyncDispose: unique symbol }
 interface Number { unref(): void } // the timers of the DOM's types are numbers
 """
 TYPED_USE = """
