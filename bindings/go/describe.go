@@ -69,7 +69,7 @@ func lockRead(name string) request {
 	return request{
 		method: http.MethodGet, path: "/v1/lock?name=" + url.QueryEscape(name), ttl: defaultTTL,
 		check: func(got *answer) error {
-			if got.Error == nil && got.Name != name { // a proxy's empty response is not a free lock
+			if got.Error == nil && got.Name != name { // an empty response is not a free lock
 				return errors.New("the response doesn't describe the requested lock")
 			}
 			return nil

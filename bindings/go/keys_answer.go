@@ -63,8 +63,8 @@ func (r *putResult) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*withoutMethods)(r))
 }
 
-// keysRead returns a read whose attempt fails if its response is incomplete. A proxy's empty
-// response must not look like an empty list.
+// keysRead returns a read whose attempt fails if its response is incomplete. An empty response
+// must not look like an empty list.
 func keysRead(path string, isComplete func(*keysAnswer) bool) request {
 	return request{method: http.MethodGet, path: path, ttl: defaultTTL, isAboutKeys: true,
 		check: func(got *answer) error {

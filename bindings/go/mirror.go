@@ -81,7 +81,7 @@ func (m *mirror) followEvents(ctx context.Context) error {
 		return err
 	}
 	if len(page.Items) == 0 {
-		sleep(ctx, page.sent+shortWait-now()) // don't spin if a proxy responds without waiting
+		sleep(ctx, page.sent+shortWait-now()) // don't spin if the poll returns without waiting
 	}
 	if m.cursor == 0 { // a poll from a new cell's cursor omits compacted events without an error
 		return m.load(ctx)

@@ -79,7 +79,7 @@ func (o *observer) follow(ctx context.Context) error {
 			return err
 		}
 		if len(page.Items) == 0 {
-			sleep(ctx, page.sent+shortWait-now()) // don't spin if a proxy responds without waiting
+			sleep(ctx, page.sent+shortWait-now()) // don't spin if the poll returns without waiting
 		}
 		// A new cell's revision is 0, and a poll from cursor 0 omits compacted events without an
 		// error. After such a poll, read the lock even if no event arrived.

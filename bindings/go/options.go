@@ -77,7 +77,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// check validates only the TTL, from which attempt timeouts derive. The cell validates the rest.
+// check validates only the TTL, from which the patience derives. The cell validates the rest.
 func (t terms) check() error {
 	if t.ttl < 500*time.Millisecond || t.ttl > 24*time.Hour {
 		return &Error{"invalidArgument", fmt.Sprintf("the TTL is %v, and must be 500ms to 24h", t.ttl)}

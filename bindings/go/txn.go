@@ -7,7 +7,7 @@ import (
 )
 
 // The cell's limits. The client checks them too, because a request far beyond them is rejected for
-// its size alone, by a node or a proxy, and without the limit that the caller has exceeded.
+// its size alone, without the limit that the caller has exceeded.
 const (
 	maxNameBytes     = 512
 	maxValueBytes    = 64 << 10

@@ -7,8 +7,8 @@ const { HoldfastError, invalid } = require("./errors.js");
 const { quoted } = require("./message.js");
 const { isText } = require("./options.js");
 
-// The cell's limits. The client checks them too, because a node or a proxy rejects a much larger
-// request without reading it, and so can't name the limit.
+// The cell's limits. The client checks them too, because a node rejects a much larger request for
+// its size alone, without naming the limit that the caller has exceeded.
 const MAX_NAME_BYTES = 512;
 const MAX_VALUE_BYTES = 64 << 10;
 const MAX_TXN_OPERATIONS = 128;

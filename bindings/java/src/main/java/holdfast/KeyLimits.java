@@ -4,8 +4,8 @@ import java.nio.charset.StandardCharsets;
 
 /**
  * Checks the cell's limits on keys before a request is sent. A node rejects an oversized request
- * without reading it, so its error would name another limit, or be lost with the connection. A
- * transaction within these limits fits into a request.
+ * for its size alone, so its error would name another limit. A transaction within these limits fits
+ * into a request.
  */
 final class KeyLimits {
   private static final int MAX_NAME_BYTES = 512;

@@ -83,7 +83,7 @@ public final class KeysObserver implements AutoCloseable {
     Answer page = reads.read(KeyReads.poll(prefix, cursor));
     mirror.checkRules(page);
     if (page.list("items").isEmpty()) {
-      // Don't spin if a proxy responds without waiting.
+      // Don't spin if the poll returns without waiting.
       reads.sleep(page.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
     }
     if (cursor == 0) {
