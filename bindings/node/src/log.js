@@ -22,6 +22,7 @@ class Log {
   /** @param {import("../index").Logger} logger */
   constructor(logger) {
     this._logger = logger;
+    /** @type {<T>(work: () => T) => T} */
     this._inBackground = AsyncLocalStorage.snapshot();
     /** @type {Set<string>} */
     this._warnedOf = new Set();
