@@ -156,11 +156,10 @@ void Supervisor::step() {
   relay_.step(now);
   watch_guard(now);  // it says so before it ends anybody: after a death, its word is there
   const bool is_kill_due = terminated_ && now >= kill_at_;
-  if (is_kill_due) {
-    leftovers_.note_grace_over();
-    kill_tree();
-  }
+  if (is_kill_due) kill_tree();
   if (leader_ended_ || is_kill_due) clear_up(now);
+  // Read the clock again, because the guard may have sent the SIGKILL during that look.
+  if (terminated_ && rpc::boottime_now().ns >= kill_at_) leftovers_.note_grace_over();
   // A look takes time, and finds nobody also if the guard has ended the leftovers meanwhile.
   if (finished_ && guard_.has_begun_ending() && !outcome_.ended_early) {
     finished_ = false;
