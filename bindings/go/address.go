@@ -88,9 +88,9 @@ func (a *address) dialRule(state addressState, needs demand) (limit int, pause t
 			return limit, a.slowPause()
 		}
 		return limit, a.quickPause(needs)
-	case state == addressReplacing: // redial
+	case state == addressReplacing && a.duplicates < quickDials && a.latest != dialFailed: // redial
 		return quickDials, a.quickPause(needs)
-	case state == addressRetiring: // replace
+	case state == addressRetiring || state == addressReplacing: // replace
 		return quickDials, replaceEvery
 	case hasNoStream: // restore
 		return 1, a.slowPause()
@@ -247,7 +247,7 @@ func (a *address) noteOpened(s *stream) {
 }
 
 func (a *address) noteFailure(at time.Duration, err error) {
-	if a.failure == nil && isRefusal(err) && a.state() == addressRetiring {
+	if !isRefusal(a.failure) && isRefusal(err) && a.state() == addressRetiring {
 		a.set.cell.log.irreplaceable(err)
 	}
 	a.latest, a.pauseFrom, a.luck = dialFailed, at, random()

@@ -119,7 +119,7 @@ class Address {
    * @param {Error} error
    */
   noteFailure(at, error) {
-    if (!this.failure && isRefusal(error) && this.state() === "retiring") {
+    if (!isRefusal(this.failure) && isRefusal(error) && this.state() === "retiring") {
       this.set.cell.log.irreplaceable(this.target.endpoint.name, error);
     }
     [this._latest, this._pauseFrom, this._luck] = ["failed", at, jitter(1)];
@@ -147,8 +147,12 @@ class Address {
       const limit = this._firstHandshake() ? 1 : QUICK_DIALS;
       return { limit, pauseMs: this._latest === "cancelled" ? slowMs : quickMs };
     }
-    if (state === "replacing") return { limit: QUICK_DIALS, pauseMs: quickMs }; // redial
-    if (state === "retiring") return { limit: QUICK_DIALS, pauseMs: REPLACE_EVERY_MS }; // replace
+    if (state === "replacing" && this._duplicates < QUICK_DIALS && this._latest !== "failed") {
+      return { limit: QUICK_DIALS, pauseMs: quickMs }; // redial
+    }
+    if (state === "retiring" || state === "replacing") {
+      return { limit: QUICK_DIALS, pauseMs: REPLACE_EVERY_MS }; // replace
+    }
     if (hasNoStream) return { limit: 1, pauseMs: slowMs }; // restore
     if (!hasMajority && this._duplicates < MAX_DUPLICATES) {
       return { limit: 1, pauseMs: slowMs }; // spare

@@ -81,9 +81,10 @@ final class Address {
       // the node is probably busy, and will be silent again and again.
       return new Rule(firstHandshake() == null ? QUICK_DIALS : 1,
           latest == Event.DIAL_CANCELLED ? slowPauseMs() : quickPauseMs(needs));
-    } else if (state == State.REPLACING) { // redial
+    } else if (state == State.REPLACING && duplicates < QUICK_DIALS
+        && latest != Event.DIAL_FAILED) { // redial
       return new Rule(QUICK_DIALS, quickPauseMs(needs));
-    } else if (state == State.RETIRING) { // replace
+    } else if (state == State.RETIRING || state == State.REPLACING) { // replace
       return new Rule(QUICK_DIALS, REPLACE_EVERY_MS);
     } else if (hasNoStream) { // restore
       return new Rule(1, slowPauseMs());
@@ -218,7 +219,7 @@ final class Address {
   }
 
   void noteFailure(long nowMs, Throwable error) {
-    if (failure == null && error instanceof Refusal && state() == State.RETIRING) {
+    if (!(failure instanceof Refusal) && error instanceof Refusal && state() == State.RETIRING) {
       set.cell.log.irreplaceable(target, error);
     }
     beginPause(nowMs, Event.DIAL_FAILED);
