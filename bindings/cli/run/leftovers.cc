@@ -159,10 +159,14 @@ bool Leftovers::abandons(const ProcessInfo& survivor) const {
 
 void Leftovers::note_ended(const ProcessInfo& process) {
   const bool may_signal = send_signal(process, 0);
+  if (!may_signal) return;
   // Python's resource tracker ignores SIGTERM, and exits by itself soon after the command.
-  if (may_signal && process.ignores_sigterm) has_ignored_sigterm_ = true;
-  if (may_signal && !process.ignores_sigterm) note_cut_off();
-  if (may_signal && !contains(overdue_, process)) ended_.push_back(process);
+  if (process.ignores_sigterm) {
+    has_ignored_sigterm_ = true;
+  } else {
+    note_cut_off();
+  }
+  if (!contains(overdue_, process)) ended_.push_back(process);
 }
 
 void Leftovers::note_cut_off() {

@@ -145,10 +145,9 @@ void keep_replaced(Context& context, const std::string& file) {
   if (!(std::ofstream(archive, std::ios::app) << replaced.rdbuf() << std::endl)) {
     throw rpc::TlsFileError(fmt::format("can't copy {} to {}", file, archive));
   }
-  note_unless_quiet(context,
-                    "the replaced certificate stays valid unless you ban it: `lockctl cert "
-                    "show " +
-                        printable(archive) + "` prints its fingerprint");
+  note_unless_quiet(context, fmt::format("the replaced certificate stays valid unless you ban it: "
+                                         "`lockctl cert show {}` prints its fingerprint",
+                                         printable(archive)));
 }
 
 int make(Context& context, const CertOptions& options, const Issued* ca) {
