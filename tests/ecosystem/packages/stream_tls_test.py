@@ -160,7 +160,7 @@ def test_readers_survive_the_ban_of_their_replaced_certificate(
     observations = [client.observe(prefix) for client in clients]
     for observation in observations:
         observation.next()
-    time.sleep(1)  # the ban should meet polls that were sent with the old certificate
+    wait_for(lambda: cell.value(1, "watchers") >= len(clients), "their polls are pending")
     renew(files, ca.client("reader"))
     time.sleep(1.1)  # the manual allows a second for the reload
     cell.change("acl", "set", old, "", "none")
