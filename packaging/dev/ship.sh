@@ -73,7 +73,12 @@ build_wheel() {
 cmd_wheel() {
   [[ $# -eq 0 ]] || { usage >&2; exit 2; }
   install_packages build wheel
-  build_wheel "$root/build/dist"
+  if uses_apt; then
+    # What GCC 16 compiles needs a newer C++ runtime than Debian 12's.
+    CXX='ccache /usr/bin/g++' build_wheel "$root/build/dist" -Ddistribution_gcc=true -Dwerror=false
+  else
+    build_wheel "$root/build/dist"
+  fi
   printf '%s\n' "$root"/build/dist/*.whl
 }
 
