@@ -59,7 +59,8 @@ def check_removal(root):
     assert root.attempt("lockctl --timeout 1s status").returncode == 69
     root.run("test -s /var/lib/holdfast/log.db")
     assert "deleting the node's data" in root.run(f"{APT} purge holdfastd")
-    root.run("test ! -e /var/lib/holdfast; test ! -e /etc/holdfast")
+    root.run("test ! -e /var/lib/holdfast")
+    assert root.run("ls -A /etc/holdfast") == "client.toml\n"  # the user's own, from SINGLE_NODE
 
 
 def test_without_an_init_system(root, debs):
