@@ -17,6 +17,7 @@ import zipfile
 import pytest
 
 from cell import RESTORE_NOW, ROOT, Cell, wait_for
+from fresh_root_test import SINGLE_NODE
 from pages import blocks_of, shape, steps_of
 from roots import APT, Floor, Root, conda_environment
 from tools import LOCAL_CELL, PYTHON, attempt, run, version
@@ -577,5 +578,5 @@ def test_setup_refuses_to_be_shadowed_and_fails_if_the_daemon_does(host):
     again = f"cd /root; PATH=$(echo $PWD/*/bin):$PATH:/srv\n{ON_HOST}"
     failed = host.attempt(again)
     assert failed.returncode == 1 and "holdfastd failed to start" in failed.stdout, failed.stdout
-    host.run(f"""rm /etc/holdfast/holdfastd.toml\n{again}lockctl run a -- true
+    host.run(f"""rm /etc/holdfast/holdfastd.toml\n{again}{SINGLE_NODE}lockctl run a -- true
                  cd /opt/holdfast/current; ls -L include/holdfast/holdfast.h lib/libholdfast.so""")
