@@ -64,7 +64,7 @@ build_wheel() {
   say "building a wheel (log: ${1#"$root"/}/build.log)"
   rm -rf "$1" "$root/build/wheel"
   mkdir -p "$1"
-  # With the options of build/release, and as deep in the tree, ccache knows every object.
+  # At the depth of build/release, ccache reuses its objects if the compiler and options match.
   logged "$1/build.log" env -C "$root" "$python" -B -m pip wheel --verbose \
     --no-index --no-deps --wheel-dir "$1" --config-settings builddir=build/wheel \
     --config-settings setup-args="${release_options[*]} ${*:2}" . || die "pip wheel failed"
