@@ -139,7 +139,10 @@ Reach Leftovers::take_stock() {
   if (is_ended({.is_hung_up = had_hangup_})) reach = Reach::session;
   if (is_ended({})) reach = Reach::all;
   if (!proc_is_usable() && tree_.group().alive()) note_cut_off();
-  for (const ProcessInfo& process : tree_.running()) {
+  // Scan again, as ProcessTree::count() does, or a step could be terminated without a report.
+  Processes members = tree_.running();
+  if (members.empty()) members = tree_.running();
+  for (const ProcessInfo& process : members) {
     if (is_cut_short() || had_hangup_) interrupted_.push_back(process);
     // After a signal, terminating CMD's process group is expected, and isn't reported.
     const bool is_known = is_cut_short() && tree_.is_within(Reach::group, process) &&
