@@ -13,9 +13,8 @@ import pytest
 
 from cell import ROOT
 from containers import ALONE, SOCKET_ONLY, Container, Image
-from pages import blocks_of
 from roots import APT, Root
-from tools import LOCAL_CELL, run, version
+from tools import LOCAL_CELL, SINGLE_NODE, run, version
 
 pytestmark = [
     pytest.mark.skipif(not os.environ.get("HOLDFAST_LONG"), reason="only with ./dev test --long"),
@@ -24,7 +23,6 @@ pytestmark = [
 SERVICE = "./new/holdfastd_*.deb ./new/lockctl_*.deb ./new/libholdfast1_*.deb"
 OLDER = "./old/holdfastd_*.deb ./new/lockctl_*.deb ./new/libholdfast1_*.deb"
 FIRST_LOCK = "lockctl --endpoints unix:/run/holdfast/holdfast.sock run demo -- echo hi"
-(SINGLE_NODE,) = (block for block in blocks_of("docs/install.md", "sh") if "cluster =" in block)
 CLUSTER = "1=127.0.0.1:7441,2=127.0.0.1:7442,3=127.0.0.1:7443"
 LOCKCTL = "lockctl --endpoints 127.0.0.1:7441,127.0.0.1:7442,127.0.0.1:7443 --timeout 60s"
 

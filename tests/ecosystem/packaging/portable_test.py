@@ -17,10 +17,9 @@ import zipfile
 import pytest
 
 from cell import RESTORE_NOW, ROOT, Cell, wait_for
-from fresh_root_test import SINGLE_NODE
 from pages import blocks_of, shape, steps_of
 from roots import APT, Floor, Root, conda_environment
-from tools import LOCAL_CELL, PYTHON, attempt, run, version
+from tools import LOCAL_CELL, PYTHON, SINGLE_NODE, attempt, run, version
 
 DEBIAN = pathlib.Path("/etc/debian_version")
 pytestmark = [

@@ -9,6 +9,7 @@ import pytest
 from cell import ROOT, wait_for
 from packaged_hosts import empty_hosts
 from pages import blocks_of
+from tools import SINGLE_NODE
 
 pytestmark = pytest.mark.needs("networks", "namespaces", "other users", "overlays")
 
@@ -20,7 +21,6 @@ TAKE_OUT, PUT_BACK, CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/m
 LOCKED_OUT, SEND, *ROTATE, REVOKE = blocks_of("docs/security.md", "sh")
 NEW_HOST, IDS, RESTORE, BAN_AGAIN = blocks_of("docs/backup.md", "sh")
 IDS = IDS.replace("longest_ttl=1m", "longest_ttl=2s")
-(SINGLE_NODE,) = (block for block in blocks_of("docs/install.md", "sh") if "cluster =" in block)
 TRY_BACKUP, SAVE_EMPTY = (re.sub(r"(?m)^ *\$ ", "", block) for block in re.findall(
     r"```console\n([^`]*)```", (ROOT / "docs/backup.md").read_text(encoding="utf-8"))
     if "holdfastd --config" in block)

@@ -4,10 +4,12 @@ import json
 import subprocess
 
 from cell import ROOT, binary
+from pages import blocks_of
 
 PYTHON = "/usr/bin/python3"
 # A program of a user: the package finds its daemon, and lockctl, which expire() calls.
 LOCAL_CELL = (ROOT / "debian/tests/python-cell").read_text(encoding="utf-8")
+(SINGLE_NODE,) = (block for block in blocks_of("docs/install.md", "sh") if "cluster =" in block)
 
 
 def attempt(*command, timeout=1200, **options):
