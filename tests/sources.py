@@ -4,7 +4,7 @@ import pathlib
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 JOBS = " ".join(f"system/lockctl/lockctl_{name}_test.py"
-                for name in ("run", "ending", "killed", "signals", "terminal", "tree"))
+                for name in ("run", "ending", "killed", "scans", "signals", "terminal", "tree"))
 # Beginning of a path -> patterns below tests. For a file, the longest beginning counts.
 TESTS = {
     "": "tidy",

@@ -30,6 +30,16 @@ std::vector<ProcessInfo> oldest_first(std::vector<ProcessInfo> processes) {
   return processes;
 }
 
+// If a process forks and exits during a scan, that scan can miss both the process and its child.
+// The scan before it finds the process, and the scan after it finds the child.
+std::vector<ProcessInfo> in_either_scan(std::vector<ProcessInfo> found,
+                                        const std::vector<ProcessInfo>& found_later) {
+  for (const ProcessInfo& process : found_later) {
+    if (!contains(found, process)) found.push_back(process);
+  }
+  return found;
+}
+
 std::string wait_text(std::chrono::nanoseconds waited) {
   return format_duration(std::chrono::duration_cast<std::chrono::milliseconds>(waited));
 }
@@ -93,8 +103,7 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   // Without /proc, only the group is known.
   if (!proc_is_usable()) return policy_.option == EndLeftovers::wait && tree_.group().alive();
   Verdict verdict = judge();
-  // Scan again if there seems to be nothing to wait for. If a process forks and exits during a
-  // scan, that scan can miss both the process and its child.
+  // Scan again if there seems to be nothing to wait for, because a scan can miss a forking process.
   if (verdict.awaited.empty()) verdict = judge();
   awaited_ = verdict.awaited;
   std::erase_if(fed_at_,
@@ -114,7 +123,7 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   report_wait(verdict.awaited);
   // Terminate the leftovers that aren't awaited right away. They may have the readers' pipes open
   // for writing, and the readers would then never see EOF.
-  if (!std::exchange(has_waited_, true)) terminate(verdict.to_end);
+  if (!std::exchange(has_waited_, true)) terminate(in_either_scan(verdict.to_end, judge().to_end));
   return true;
 }
 
@@ -139,10 +148,8 @@ Reach Leftovers::take_stock() {
   if (is_ended({.is_hung_up = had_hangup_})) reach = Reach::session;
   if (is_ended({})) reach = Reach::all;
   if (!proc_is_usable() && tree_.group().alive()) note_cut_off();
-  // Scan again, as ProcessTree::count() does, or a step could be terminated without a report.
-  Processes members = tree_.running();
-  if (members.empty()) members = tree_.running();
-  for (const ProcessInfo& process : members) {
+  const Processes first_scan = tree_.running();
+  for (const ProcessInfo& process : in_either_scan(first_scan, tree_.running())) {
     if (is_cut_short() || had_hangup_) interrupted_.push_back(process);
     // After a signal, terminating CMD's process group is expected, and isn't reported.
     const bool is_known = is_cut_short() && tree_.is_within(Reach::group, process) &&

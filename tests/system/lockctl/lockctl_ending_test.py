@@ -66,13 +66,6 @@ def test_a_helper_that_ignores_sigterm_fails_the_job_only_if_it_is_killed(shell,
                       f"trap '' TERM; sleep {seconds} &") == status
 
 
-def test_a_step_that_forks_while_lockctl_looks_for_it_fails_the_job(shell):
-    """lockctl looks 100 ms after the command has exited, so these steps fork around that time."""
-    for step in range(100):
-        script = f"(sleep {0.095 + step * 0.0002:.4f}; sleep 60 & :) &"
-        assert shell.code("run", "job", "--", "bash", "-c", script) == UNFINISHED, script
-
-
 @pytest.mark.parametrize("verb, for_helper", [("run", "group"), ("elect", "all")])
 def test_a_success_that_is_cut_off_names_the_process_and_the_options(shell, verb, for_helper):
     done = shell.run("-q", verb, "job", "--", "sh", "-c", "sleep 60 & echo $!")
