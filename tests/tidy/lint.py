@@ -212,18 +212,22 @@ class ClangTidy:
             program.unlink()
         return list(complaints_in(output, self.build))
 
-    def compile_alone(self, files: list[str]) -> Iterator[Complaint]:
-        """Compiled together, a file may lean on another one's includes. In build/quick it can't.
-        This uses Debian's own compiler, which must be able to build the release files."""
+    def compile_for_release(self, files: list[str]) -> Iterator[Complaint]:
+        """Checks the files with Debian's own compiler, which builds the release files. Parsing the
+        headers takes most of the time, so the files of one library share a run."""
         compiler = [*(["ccache"] if shutil.which("ccache") else []), "/usr/bin/g++", "-std=c++23"]
 
-        def check(path: str) -> str:
+        def check(paths: list[str]) -> str:
+            *others, last = paths
+            included = [word for path in others for word in ("-include", ROOT / path)]
             return run("env", "-C", self.build, *compiler, "-fsyntax-only", "-w",
-                       *self.commands[path][0], ROOT / path, complains_with=1)
+                       *self.commands[last][0], *included, ROOT / last, complains_with=1)
 
-        paths = sorted({re.sub(r"\.h$", ".cc", file) for file in files} & self.commands.keys())
+        groups = collections.defaultdict(list)
+        for path in sorted({re.sub(r"\.h$", ".cc", file) for file in files} & self.commands.keys()):
+            groups[self.commands[path][1]].append(path)
         with thread_per_cpu() as pool:
-            for output in pool.map(check, paths):
+            for output in pool.map(check, groups.values()):
                 yield from complaints_in(output, self.build)
 
     def remember(self, paths, found):
@@ -293,7 +297,7 @@ def main():
         clang_tidy = ClangTidy(options.clang_tidy)
         found = list(clang_tidy.complaints([file for file in (files if options.write else changed)
                                             if (file, "") not in allowed]))
-        found += clang_tidy.compile_alone([file for file in changed if file[:6] != "tests/"])
+        found += clang_tidy.compile_for_release([file for file in changed if file[:6] != "tests/"])
     else:
         found = list(quick(sources()))
     if options.write:

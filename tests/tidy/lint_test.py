@@ -163,11 +163,14 @@ def test_clang_tidy_catches_a_planted_error_also_after_it_has_crashed(changed_fi
         (changed_file, "misc-redundant-expression")}
 
 
-def test_a_file_that_does_not_compile_alone_is_caught_also_after_it_did(changed_file):
+@pytest.mark.parametrize("neighbor", ["child.cc", "supervisor.cc"])  # before and after it
+def test_a_file_that_debians_gcc_rejects_is_caught_also_after_it_passed(changed_file, neighbor):
     checker = lint.ClangTidy(lint.ROOT / "build/release")
-    assert not list(checker.compile_alone([changed_file]))
+    files = [changed_file, f"bindings/cli/run/{neighbor}"]
+    plant(files[1], "int correct;")
+    assert not list(checker.compile_for_release(files))
     plant(changed_file, "std::string without_its_header;")
-    assert {each.path for each in checker.compile_alone([changed_file])} == {changed_file}
+    assert {each.path for each in checker.compile_for_release(files)} == {changed_file}
 
 
 def test_mandoc_catches_a_planted_error_in_every_page(tmp_path):
