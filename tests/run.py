@@ -32,11 +32,14 @@ THREADS = ["tests/unit/bindings/library", "tests/unit/daemon", "tests/unit/rpc",
 LOCKCTL_RUN = [f"tests/system/lockctl/lockctl_{name}_test.py"
                for name in ("run", "ending", "signals", "tree")]
 PYTHON = ("tests/system/python/", "tests/faults/python/")
+# The code that parses input, or owns connections and callbacks. The rest is too slow for CI.
+SANITIZED = ["fuzz", "tests/unit/bindings/library", "tests/unit/daemon", "tests/unit/rpc",
+             SANITIZED_CELL, *LOCKCTL_RUN]
 # Tree -> suites and paths. Each is added to the one before.
 EVERYDAY = {"release": ["everyday"]}
-REST = {"release": ["rest"],
-        "asan": ["unit", "fuzz", "tests/faults/store", SANITIZED_CELL, *LOCKCTL_RUN]}
-LONG = {"release": ["long"], "asan": ["sim"], "tsan": THREADS, "quick": ["unit"]}
+REST = {"release": ["rest"], "asan": SANITIZED}
+LONG = {"release": ["long"], "asan": ["unit", "sim", "tests/faults/store"], "tsan": THREADS,
+        "quick": ["unit"]}
 LIGHT_SUITES = {"unit", "sim", "system", "tidy", "traces"}
 ALIASES = {"threads": THREADS, "cluster": ["system"]}
 NOT_RUN = """not run: the simulator, the other system tests, fault injection, Go, Node and Java

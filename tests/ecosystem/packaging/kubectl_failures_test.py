@@ -8,9 +8,10 @@ import sys
 
 from kubernetes_guide import block
 from stand_in_kubectl import Rejected
-from stand_in_operator import MANIFEST, NEEDS, PLUGIN, SECURED, operator_fixture  # noqa: F401
+from stand_in_operator import (MANIFEST, NEEDS, ONLY_LONG, PLUGIN, SECURED,  # noqa: F401
+                               operator_fixture)
 
-pytestmark = NEEDS
+pytestmark = [*NEEDS, ONLY_LONG]
 
 RESTORE = "restore cell.hf --longest-ttl 1s"
 BROKEN = MANIFEST.replace("- name: POD_NAME\n", "- {name: HOLDFASTD_HEARTBEAT, value: soon}\n"

@@ -10,8 +10,8 @@ import yaml  # type: ignore[import]
 
 from cell import binary, wait_for
 from stand_in_cluster import IMAGE, Claim
-from stand_in_operator import (MANIFEST, NEEDS, PATIENCE_S, SHIPPED, address_of,  # noqa: F401
-                               operator_fixture)
+from stand_in_operator import (MANIFEST, NEEDS, ONLY_LONG, PATIENCE_S, SHIPPED,  # noqa: F401
+                               address_of, operator_fixture)
 from tools import run
 
 pytestmark = NEEDS
@@ -74,6 +74,7 @@ def test_a_backup_replaces_its_file_only_when_intact_and_is_checked_before_a_res
     operator.refuses(RESTORE, "the volume of holdfast-1 has")
 
 
+@ONLY_LONG
 def test_restore_survives_an_interruption_after_each_step_and_creates_one_cell(operator):
     operator.deploy_secured()
     operator.lockctl("key put stage saved")

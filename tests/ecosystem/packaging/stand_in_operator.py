@@ -15,6 +15,7 @@ import pytest
 import yaml  # type: ignore[import]
 
 from cell import ROOT, binary, wait_for
+from environment import IS_LONG
 from stand_in_cluster import Cluster
 from stand_in_kubectl import LEASE, Kubectl, index_of
 from tools import run
@@ -22,6 +23,7 @@ from tools import run
 NEEDS = [pytest.mark.needs("capabilities", "mounts", "namespaces", "networks"),
          pytest.mark.skipif(not (shutil.which("busybox") and shutil.which("tini")),
                             reason="needs busybox and tini")]
+ONLY_LONG = pytest.mark.skipif(not IS_LONG, reason="only with ./dev test --long")
 PLUGIN = ROOT / "packaging/kubectl-holdfast"
 SHIPPED = (ROOT / "packaging/statefulset.yaml").read_text(encoding="utf-8")
 SECURED = SHIPPED.replace(" #tls ", " ")
