@@ -103,8 +103,8 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   // Without /proc, only the group is known.
   if (!proc_is_usable()) return policy_.option == EndLeftovers::wait && tree_.group().alive();
   Verdict verdict = judge();
-  // Scan again if there seems to be nothing to wait for, because a scan can miss a forking process.
-  if (verdict.awaited.empty()) verdict = judge();
+  // Scan again before ending the wait or cancelling a SIGKILL: a scan can miss a forking process.
+  if (verdict.awaited.empty() || (kill_at_ && verdict.to_end.empty())) verdict = judge();
   awaited_ = verdict.awaited;
   std::erase_if(fed_at_,
                 [this](const auto& each) { return waited_ - each.second > policy_.grace; });
