@@ -32,7 +32,7 @@ THREADS = ["tests/unit/bindings/library", "tests/unit/daemon", "tests/unit/rpc",
 LOCKCTL_RUN = [f"tests/system/lockctl/lockctl_{name}_test.py"
                for name in ("run", "ending", "signals", "tree")]
 PYTHON = ("tests/system/python/", "tests/faults/python/")
-# The code that parses input, or owns connections and callbacks. The rest is too slow for CI.
+# All but the deterministic core, whose tests under ASan would make CI too slow.
 SANITIZED = ["fuzz", "tests/unit/bindings/library", "tests/unit/daemon", "tests/unit/rpc",
              SANITIZED_CELL, *LOCKCTL_RUN]
 # Tree -> suites and paths. Each is added to the one before.
