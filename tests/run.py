@@ -32,18 +32,16 @@ THREADS = ["tests/unit/bindings/library", "tests/unit/daemon", "tests/unit/rpc",
 LOCKCTL_RUN = [f"tests/system/lockctl/lockctl_{name}_test.py"
                for name in ("run", "ending", "signals", "tree")]
 PYTHON = ("tests/system/python/", "tests/faults/python/")
-# All but the deterministic core, whose tests under ASan would make CI too slow.
-SANITIZED = ["fuzz", "tests/unit/bindings/library", "tests/unit/daemon", "tests/unit/rpc",
-             SANITIZED_CELL, *LOCKCTL_RUN]
 # Tree -> suites and paths. Each is added to the one before.
 EVERYDAY = {"release": ["everyday"]}
-REST = {"release": ["rest"], "asan": SANITIZED}
-LONG = {"release": ["long"], "asan": ["unit", "sim", "tests/faults/store"], "tsan": THREADS,
-        "quick": ["unit"]}
+REST = {"release": ["rest"]}
+# Not part of --rest, because CI would then exceed its 90 minutes on a slow machine.
+ASAN = {"asan": ["unit", "fuzz", "tests/faults/store", SANITIZED_CELL, *LOCKCTL_RUN]}
+LONG = {"release": ["long"], "asan": ["sim"], "tsan": THREADS, "quick": ["unit"]}
 LIGHT_SUITES = {"unit", "sim", "system", "tidy", "traces"}
 ALIASES = {"threads": THREADS, "cluster": ["system"]}
 NOT_RUN = """not run: the simulator, the other system tests, fault injection, Go, Node and Java
-  with real nodes, integrations, packaging, the previous release, fuzz corpora, linters and ASan.
+  with real nodes, integrations, packaging, the previous release, fuzz corpora and linters.
   ./dev test --rest runs them."""
 
 LOGS = ROOT / "build/test-logs"
@@ -168,8 +166,8 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./dev test")
     parser.add_argument("names", nargs="*")
     parser.add_argument("--needs", action="store_true", help=argparse.SUPPRESS)
-    for flag, parts in {"--rest": [REST], "--all": [EVERYDAY, REST],
-                        "--long": [EVERYDAY, REST, LONG]}.items():
+    for flag, parts in {"--rest": [REST], "--all": [EVERYDAY, REST, ASAN],
+                        "--long": [EVERYDAY, REST, ASAN, LONG]}.items():
         parser.add_argument(flag, dest="parts", action="store_const", const=parts,
                             default=[EVERYDAY])
     for tree in "asan", "tsan":
@@ -199,7 +197,8 @@ def main(options: argparse.Namespace) -> int:
         build(tree, targets)
         built = time.monotonic()
         # The tests need about as much memory as a second compiler.
-        builds_ahead = has_rest and int(count_jobs(str(SANITIZED_COMPILER_MIB))) >= 2
+        builds_ahead = (has_rest and "asan" in plan
+                        and int(count_jobs(str(SANITIZED_COMPILER_MIB))) >= 2)
         with building_ahead("asan", plan["asan"]) if builds_ahead else contextlib.nullcontext():
             for number, log in enumerate(run(tree, choices)):
                 shutil.copy(log, kept / f"{tree}-{number}.json")

@@ -98,6 +98,7 @@ def test_each_test_runs_every_day_or_in_the_rest_or_is_long(planned):
     long = {test.name for test in TESTS if test.suites == ["long"]}
     assert sorted([*everyday, *rest, *long]) == sorted(test.name for test in TESTS)
     assert planned("--long")["release"] == everyday | rest | long
+    assert list(planned("--rest")) == ["release"]
     assert list(planned("--all")) == ["release", "asan"]
 
 
