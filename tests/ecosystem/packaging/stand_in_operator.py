@@ -23,6 +23,7 @@ from tools import run
 NEEDS = [pytest.mark.needs("capabilities", "mounts", "namespaces", "networks"),
          pytest.mark.skipif(not (shutil.which("busybox") and shutil.which("tini")),
                             reason="needs busybox and tini")]
+# These restores take minutes, which CI can't spare on a slow machine.
 ONLY_LONG = pytest.mark.skipif(not IS_LONG, reason="only with ./dev test --long")
 PLUGIN = ROOT / "packaging/kubectl-holdfast"
 SHIPPED = (ROOT / "packaging/statefulset.yaml").read_text(encoding="utf-8")
