@@ -218,14 +218,14 @@ func (a *address) firstHandshake() *stream {
 	return nil
 }
 
-// isAwaited reports whether the address's first dial is pending, and may soon succeed.
-func (a *address) isAwaited(at time.Duration) bool {
+// isAwaited reports whether the address's first dial is pending, and younger than limit.
+func (a *address) isAwaited(at, limit time.Duration) bool {
 	for _, s := range a.set.streams {
 		if s.address == a && s.takesRequests() && s.files == a.currentFiles() {
 			return false
 		}
 	}
-	return a.failure == nil && !a.set.isDue(at, a.firstAt+a.set.patience)
+	return a.failure == nil && !a.set.isDue(at, a.firstAt+limit)
 }
 
 // noteOpened keeps one stream to each node behind the address.

@@ -91,12 +91,13 @@ class Address {
   }
 
   /**
-   * True if the address's first dial is pending, and may soon succeed.
+   * True if the address's first dial is pending, and younger than the limit.
    * @param {number} at
+   * @param {number} limitMs
    */
-  isAwaited(at) {
+  isAwaited(at, limitMs) {
     return !this._open().some(({ files }) => files === this.currentFiles()) && !this.failure &&
-      !this.set.isDue(at, this._firstAt + this.set.patienceMs);
+      !this.set.isDue(at, this._firstAt + limitMs);
   }
 
   /**

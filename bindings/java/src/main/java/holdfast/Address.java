@@ -196,10 +196,10 @@ final class Address {
     return dials().stream().filter(s -> s.phase == Phase.HANDSHAKING).findFirst().orElse(null);
   }
 
-  /** True if the address's first dial is pending, and may soon succeed. */
-  boolean isAwaited(long nowMs) {
+  /** True if the address's first dial is pending, and younger than the limit. */
+  boolean isAwaited(long nowMs, long limitMs) {
     return openStreams().stream().noneMatch(stream -> stream.files == set.files)
-        && failure == null && !set.isDue(nowMs, firstAtMs + set.patienceMs);
+        && failure == null && !set.isDue(nowMs, firstAtMs + limitMs);
   }
 
   /** Keeps one stream to each node behind the address. */
