@@ -262,7 +262,8 @@ void Leftovers::report(bool is_unfinished) const {
     note(context_,
          fmt::format("the command succeeded, but lockctl terminated a background process, and so "
                      "exits with status 80; use --end-leftovers wait if that process is a step of "
-                     "the job, or --end-leftovers {} if it is a helper",
+                     "the job, or --end-leftovers readers if it is a helper; --end-leftovers {} "
+                     "would also terminate pipe readers, which can truncate their output",
                      policy_.is_service ? "all" : "group"));
   }
   if (!killed_.empty()) {

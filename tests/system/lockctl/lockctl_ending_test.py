@@ -2,6 +2,7 @@
 about to finish, and the history tells how each job ended."""
 
 import os
+import re
 import signal
 import subprocess
 import time
@@ -66,11 +67,20 @@ def test_a_helper_that_ignores_sigterm_fails_the_job_only_if_it_is_killed(shell,
                       f"trap '' TERM; sleep {seconds} &") == status
 
 
-@pytest.mark.parametrize("verb, for_helper", [("run", "group"), ("elect", "all")])
-def test_a_success_that_is_cut_off_names_the_process_and_the_options(shell, verb, for_helper):
+@pytest.mark.parametrize("verb, at_once", [("run", "group"), ("elect", "all")])
+def test_a_success_that_is_cut_off_names_the_process_and_the_options(shell, verb, at_once):
     done = shell.run("-q", verb, "job", "--", "sh", "-c", "sleep 60 & echo $!")
     assert done.returncode == UNFINISHED and f"(pid {int(done.stdout)})" in done.stderr
-    assert "--end-leftovers wait" in done.stderr and f"--end-leftovers {for_helper}" in done.stderr
+    assert "--end-leftovers wait" in done.stderr and f"--end-leftovers {at_once}" in done.stderr
+
+
+@pytest.mark.parametrize("verb", ["run", "elect"])
+def test_the_advice_for_a_helper_keeps_the_jobs_output(shell, tmp_path, verb):
+    job = "bash", "-c", "sleep 60 & echo whole > >(sleep 1; cat >$0)"
+    done = shell.run(verb, "job", "--", *job, tmp_path / "first")
+    advice = re.search(r"(--end-leftovers) (\w+) if it is a helper", done.stderr).groups()
+    assert shell.code(verb, "job", *advice, "--", *job, tmp_path / "second") == 0
+    assert (tmp_path / "second").read_text() == "whole\n"
 
 
 @pytest.mark.parametrize("options, status", [
