@@ -70,7 +70,7 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
   }
   // After a SIGHUP, terminate even processes outside CMD's group: a script's trap may exit with any
   // status, and leave its work running in another group, as `timeout 1h step &` does.
-  if (job == JobEnd::hangup || (process.is_hung_up && policy.option == unset)) return Fate::end;
+  if (job == JobEnd::hangup || (process.is_hung_up && policy.awaits_readers())) return Fate::end;
   return process.is_in_group && policy.option != none ? Fate::end : Fate::leave;
 }
 

@@ -262,9 +262,12 @@ void Leftovers::report(bool is_unfinished) const {
     note(context_,
          fmt::format("the command succeeded, but lockctl terminated a background process, and so "
                      "exits with status 80; use --end-leftovers wait if that process is a step of "
-                     "the job, or --end-leftovers readers if it is a helper; --end-leftovers {} "
-                     "would also terminate pipe readers, which can truncate their output",
-                     policy_.is_service ? "all" : "group"));
+                     "the job, or --end-leftovers readers if it is a helper; {} also terminates "
+                     "pipe readers, and can truncate their output",
+                     policy_.is_service
+                         ? "for a service that stays in the foreground, use --end-leftovers all, "
+                           "which"
+                         : "--end-leftovers group"));
   }
   if (!killed_.empty()) {
     note(context_,
@@ -274,7 +277,9 @@ void Leftovers::report(bool is_unfinished) const {
                      named(killed_)));
   }
   if (kept_.empty()) return;
-  if (has_chosen) return context_.verbose("still running without the lock: " + named(kept_));
+  if (!policy_.awaits_readers()) {
+    return context_.verbose("still running without the lock: " + named(kept_));
+  }
   note_unless_quiet(
       context_,
       "still running without the lock, outside the command's process group: " + named(kept_) +

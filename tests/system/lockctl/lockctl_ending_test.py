@@ -202,7 +202,8 @@ def test_a_job_that_fails_at_a_hangup_leaves_no_work_behind(shell):
 
 @pytest.mark.parametrize("trap, options, step_lives", [
     ("exit 0", [], False), ("sleep 0.5; exit 1", [], False),
-    ("exit 0", ["--end-leftovers", "group"], True)], ids=["status 0", "slow", "by option"])
+    ("exit 0", ["--end-leftovers", "readers"], False),
+    ("exit 0", ["--end-leftovers", "group"], True)], ids=["status 0", "slow", "readers", "group"])
 def test_a_hangup_ends_a_step_but_no_daemon(shell, trap, options, step_lives):
     work = "sh -c 'trap \"\" TERM; echo $$; exec cat <&3' &"  # until the test closes its input
     job = shell.start("run", "job", "--kill-grace", "200ms", *options, "--", "bash", "-c",

@@ -179,6 +179,12 @@ def test_leftovers_are_named_and_only_the_group_is_ended(shell, lock, pids_of):
     assert "without the lock" in kept and f"(pid {outside})" in kept and "--end-leftovers" in kept
 
 
+def test_the_option_readers_still_names_what_keeps_running(shell, lock, pids_of):
+    job, _, outside = leave_two_behind(shell, lock, pids_of, "--end-leftovers", "readers")
+    kept = said_by(job).splitlines()[-1]
+    assert "without the lock" in kept and f"(pid {outside})" in kept
+
+
 @pytest.mark.parametrize("choice, lives", [
     ("all", [False, False]), ("group", [False, True]), ("none", [True, True])])
 def test_an_option_chooses_which_leftovers_are_ended(shell, lock, pids_of, choice, lives):

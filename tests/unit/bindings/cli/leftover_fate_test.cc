@@ -98,10 +98,12 @@ TEST_CASE("leftovers: after a SIGHUP, a step in the session is ended unless an o
     return fate_of({.is_reader = is_reader, .is_hung_up = true}, {option, kRun, kGrace}, job, {});
   };
   for (const JobEnd job : {success, failure}) {
-    CHECK(fate(unset, job, false) == Fate::end);
-    CHECK(fate(unset, job, true) == Fate::await);
+    for (const EndLeftovers option : {unset, readers}) {
+      CHECK(fate(option, job, false) == Fate::end);
+      CHECK(fate(option, job, true) == Fate::await);
+    }
     CHECK(fate(EndLeftovers::wait, job, false) == Fate::await);
-    for (const EndLeftovers option : {readers, group, none}) {
+    for (const EndLeftovers option : {group, none}) {
       CHECK(fate(option, job, false) == Fate::leave);
     }
   }
