@@ -377,8 +377,8 @@ void add_member(Verbs& verbs) {
   CLI::App* upgrade = verbs.add_under(
       group, "upgrade", "Raise the feature level, once all nodes are upgraded",
       "Raises the cell's feature level to the highest that all voters and learners support.\n"
-      "Afterwards, you can't roll nodes back to the older version. Fails if a node still\n"
-      "runs an older version or is unreachable.\n"
+      "Afterwards, you can't roll nodes back to the older version. Fails if a node is\n"
+      "unreachable, or runs an older version than the others.\n"
       "\nExample:\n"
       "  lockctl member upgrade");
   verbs.on(upgrade, [](Context& context) {
