@@ -120,6 +120,8 @@ class Kubectl(socketserver.ThreadingUnixStreamServer):
 
     def finish_request(self, request, _):
         message, descriptors, _, _ = socket.recv_fds(request, 1 << 16, 3)
+        if not message:
+            return  # the caller was killed between its connect and its send
         directory, *words = message.decode().split("\0")
         try:
             request.send(bytes([self._serve(Call(directory, words, descriptors))]))
