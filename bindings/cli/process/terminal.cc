@@ -17,12 +17,6 @@ bool Terminal::is_hangup(pid_t sender) const {
   return is_gone && (sender == parent_ || sender == getsid(0));
 }
 
-bool Terminal::hung_up_while_given() const {
-  struct sigaction action {};
-  sigaction(SIGHUP, nullptr, &action);
-  return given_ && tcgetpgrp(fd_.get()) < 0 && action.sa_handler != SIG_IGN;
-}
-
 bool Terminal::interactive() const {
   return fd_.get() >= 0 && isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
 }

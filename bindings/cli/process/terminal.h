@@ -17,9 +17,6 @@ class Terminal {
   // Whether a SIGHUP from this process is the shell's word that the terminal is gone. From any
   // other process it asks for a reload, also of a job that has outlived its terminal.
   bool is_hangup(pid_t sender) const;
-  // The terminal went away while another group had it from us. The kernel's SIGHUP then goes to
-  // that group alone, and not every shell sends us one. False if SIGHUP is ignored, as by nohup.
-  bool hung_up_while_given() const;
   // CMD would use it as we would: it is our input and our output. Otherwise we may be part of a
   // pipeline, whose other parts need the terminal in our group (`lockctl run … | less`).
   bool interactive() const;

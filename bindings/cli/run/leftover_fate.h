@@ -24,6 +24,8 @@ struct LeftoverPolicy {
   }
   // A service may daemonize, and must not run beside the next leader.
   constexpr bool covers_daemons() const { return is_service && awaits_readers(); }
+  // `timeout` and `set -m` give a step its own process group, and it must not outlive the hold.
+  constexpr bool covers_session() const { return !is_service && awaits_readers(); }
 };
 
 enum class JobEnd {
@@ -39,7 +41,7 @@ struct LeftoverFacts {
   bool is_opaque = false;    // its descriptors can't be read, so it may be a reader
   // The time since another leftover last had the reader's pipe open for writing.
   std::chrono::nanoseconds input_ended_for = std::chrono::nanoseconds::max();
-  bool is_hung_up = false;  // it is in CMD's session, and the job has received a SIGHUP
+  bool is_in_session = false;  // CMD's Unix session
 };
 
 enum class Fate { await, end, leave };
@@ -50,6 +52,8 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
   using enum EndLeftovers;
   if (job == JobEnd::cut_short || policy.option == all) return Fate::end;
   if (policy.option == wait) return Fate::await;
+  const bool is_daemon =
+      !process.is_in_group && !(process.is_in_session && policy.covers_session());
   if (policy.awaits_readers()) {
     const bool is_bounded = job != JobEnd::success && policy.option == unset;
     const auto bound = is_bounded && policy.is_service ? policy.grace : kLeftoverPatience;
@@ -61,17 +65,16 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
           process.input_ended_for < policy.grace && waited < bound + 2 * policy.grace;
       return !is_bounded || waited < bound || is_flushing ? Fate::await : Fate::end;
     }
-    if (process.is_opaque && process.is_in_group) {
+    if (process.is_opaque && !is_daemon) {
       return waited < std::min(bound, kLeftoverPatience) ? Fate::await : Fate::end;
     }
   }
-  if (policy.covers_daemons() && !process.is_in_group) {
+  if (policy.covers_daemons() && is_daemon) {
     return job == JobEnd::success ? Fate::await : Fate::end;
   }
-  // After a SIGHUP, terminate even processes outside CMD's group: a script's trap may exit with any
-  // status, and leave its work running in another group, as `timeout 1h step &` does.
-  if (job == JobEnd::hangup || (process.is_hung_up && policy.awaits_readers())) return Fate::end;
-  return process.is_in_group && policy.option != none ? Fate::end : Fate::leave;
+  // A script's trap for SIGHUP may exit while a step with its own session is still running.
+  if (job == JobEnd::hangup) return Fate::end;
+  return is_daemon || policy.option == none ? Fate::leave : Fate::end;
 }
 
 }  // namespace holdfast::cli

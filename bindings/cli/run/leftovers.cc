@@ -55,7 +55,7 @@ bool Leftovers::begin(JobEnd job) {
 
 void Leftovers::note_crash() {
   const Processes members = oldest_first(tree_.running());
-  crash_readers_ = readers_.find(members, std::nullopt);
+  crash_readers_ = readers_.find(members, PipeReaders::Daemons::covered);
   std::ranges::copy(find_opaque(members), std::back_inserter(crash_readers_));
 }
 
@@ -70,8 +70,9 @@ Leftovers::Verdict Leftovers::judge() {
   const Processes members = oldest_first(tree_.running());
   // This is checked throughout a daemon's life, so skip the costly look at its descriptors.
   if (are_all_daemons(members)) return {members, {}, {}};
-  const Processes readers = readers_.find(
-      members, policy_.covers_daemons() ? std::nullopt : std::optional(tree_.group().id()));
+  const Processes readers =
+      readers_.find(members, policy_.covers_daemons() ? PipeReaders::Daemons::covered
+                                                      : PipeReaders::Daemons::left_running);
   const Processes opaque = find_opaque(members);
   for (const ProcessInfo& reader : find_fed(readers, members, opaque))
     fed_at_[reader.pid] = waited_;
@@ -80,7 +81,7 @@ Leftovers::Verdict Leftovers::judge() {
     LeftoverFacts facts{.is_in_group = process.group == tree_.group().id(),
                         .is_reader = contains(readers, process),
                         .is_opaque = contains(opaque, process),
-                        .is_hung_up = had_hangup_ && tree_.is_within(Reach::session, process)};
+                        .is_in_session = tree_.is_within(Reach::session, process)};
     if (fed_at_.contains(process.parent)) fed_at_.emplace(process.pid, fed_at_[process.parent]);
     if (fed_at_.contains(process.pid)) facts.input_ended_for = waited_ - fed_at_[process.pid];
     const bool had_term = contains(terminated_, process);
@@ -145,12 +146,12 @@ Reach Leftovers::take_stock() {
   };
   Reach reach = Reach::none;
   if (is_ended({.is_in_group = true})) reach = Reach::group;
-  if (is_ended({.is_hung_up = had_hangup_})) reach = Reach::session;
+  if (is_ended({.is_in_session = true})) reach = Reach::session;
   if (is_ended({})) reach = Reach::all;
   if (!proc_is_usable() && tree_.group().alive()) note_cut_off();
   const Processes first_scan = tree_.running();
   for (const ProcessInfo& process : in_either_scan(first_scan, tree_.running())) {
-    if (is_cut_short() || had_hangup_) interrupted_.push_back(process);
+    if (is_ended_by_signal()) interrupted_.push_back(process);
     // After a signal, terminating CMD's process group is expected, and isn't reported.
     const bool is_known = is_cut_short() && tree_.is_within(Reach::group, process) &&
                           !contains(awaited_, process) && !contains(crash_readers_, process);
@@ -253,21 +254,22 @@ void Leftovers::report(bool is_unfinished) const {
     const char* advice =
         "; start a service with systemctl or systemd-run, or keep such processes "
         "with --end-leftovers none, or wait for them with --end-leftovers wait";
-    const bool is_by_signal = is_cut_short() || job_ == JobEnd::hangup;
+    const bool omits_advice =
+        is_ended_by_signal() || has_chosen || is_unfinished || policy_.is_service;
     note(context_,
-         "ended what the command left running: " + named(ended_) +
-             (is_by_signal || has_chosen || is_unfinished || policy_.is_service ? "" : advice));
+         "ended what the command left running: " + named(ended_) + (omits_advice ? "" : advice));
   }
   if (is_unfinished) {
+    const char* last_advice =
+        policy_.is_service ? "--end-leftovers all suits a service that stays in the foreground, "
+                             "but can truncate the output of pipe readers"
+                           : "start a daemon with setsid; avoid --end-leftovers group, which can "
+                             "truncate the output of pipe readers";
     note(context_,
          fmt::format("the command succeeded, but lockctl terminated a background process, and so "
                      "exits with status 80; use --end-leftovers wait if that process is a step of "
-                     "the job, or --end-leftovers readers if it is a helper; {} also terminates "
-                     "pipe readers, and can truncate their output",
-                     policy_.is_service
-                         ? "for a service that stays in the foreground, use --end-leftovers all, "
-                           "which"
-                         : "--end-leftovers group"));
+                     "the job, or --end-leftovers readers if it is a helper; {}",
+                     last_advice));
   }
   if (!killed_.empty()) {
     note(context_,
@@ -281,10 +283,9 @@ void Leftovers::report(bool is_unfinished) const {
     return context_.verbose("still running without the lock: " + named(kept_));
   }
   note_unless_quiet(
-      context_,
-      "still running without the lock, outside the command's process group: " + named(kept_) +
-          "; start a service with systemctl or systemd-run, or set "
-          "--end-leftovers to terminate or wait for such processes");
+      context_, "still running without the lock, outside the command's session: " + named(kept_) +
+                    "; start a service with systemctl or systemd-run, or set "
+                    "--end-leftovers to terminate or wait for such processes");
 }
 
 std::string Leftovers::history_text() const {

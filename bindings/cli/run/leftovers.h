@@ -29,7 +29,6 @@ class Leftovers {
   // Call it if CMD died of a signal that wasn't meant for the whole job. The processes that were
   // reading CMD's output are then named in the report when they are terminated.
   void note_crash();
-  void note_hangup() { had_hangup_ = true; }
   // Returns true while the lock must be kept for leftovers. `waited` is as for fate_of().
   bool are_awaited(std::chrono::nanoseconds waited);
   // Call it after the wait. Records the remaining processes, and returns which ones to terminate.
@@ -70,6 +69,7 @@ class Leftovers {
     bool has_overdue_opaque = false;
   };
 
+  bool is_ended_by_signal() const { return is_cut_short() || job_ == JobEnd::hangup; }
   bool are_all_daemons(const Processes& processes) const;  // which are awaited without a limit
   Verdict judge();
   void report_wait(const Processes& awaited);
@@ -86,7 +86,6 @@ class Leftovers {
   std::chrono::nanoseconds waited_{0};
   std::optional<std::chrono::nanoseconds> kill_at_;  // when to SIGKILL the terminated processes
   bool has_waited_ = false;
-  bool had_hangup_ = false;
   bool has_cut_off_work_ = false;
   bool has_ignored_sigterm_ = false;  // of a process that only SIGKILL can cut off
   bool has_offered_to_give_up_ = false;

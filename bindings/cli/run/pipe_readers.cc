@@ -82,7 +82,7 @@ std::vector<ProcessInfo> find_fed(const std::vector<ProcessInfo>& readers,
 }
 
 std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& members,
-                                           std::optional<pid_t> group) {
+                                           Daemons daemons) {
   std::erase_if(known_, [&](const ProcessInfo& each) { return !contains(members, each); });
   std::set<PipeId> endless = pipes_of(getpid(), S_IRUSR | S_IWUSR);
   std::vector<ProcessInfo> readers, others;
@@ -101,10 +101,11 @@ std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& membe
       others.push_back(process);
     }
   }
-  // A process outside CMD's group is left running, with its inherited pipes open. The readers of
-  // those pipes would never see EOF, so don't wait for them.
+  if (daemons == Daemons::covered) return readers;
+  // A daemon keeps its inherited pipes open. The readers of those pipes would never see EOF, so
+  // don't wait for them.
   for (const ProcessInfo& other : others) {
-    if (!group || other.group == *group) continue;
+    if (other.session == getsid(0)) continue;
     const std::set<PipeId> kept = pipes_of(other.pid, S_IWUSR);
     const auto waits_for_daemon = [&](const ProcessInfo& reader) {
       const auto input = pipe_at(descriptors_of(reader.pid) / "0");

@@ -3,13 +3,10 @@
 //
 // A *reader* is in CMD's session, and its standard input is a pipe that the job created. Its
 // descendants count too. But the pipe must eventually reach EOF, so its writers must themselves be
-// readers, or younger processes in CMD's group, which get terminated. For example, `tail -f log |
+// readers, or younger processes in CMD's session, which get terminated. For example, `tail -f log |
 // grep x &` has no reader.
 #pragma once
 
-#include <sys/types.h>
-
-#include <optional>
 #include <vector>
 
 #include "bindings/cli/process/proc_files.h"
@@ -18,10 +15,11 @@ namespace holdfast::cli {
 
 class PipeReaders {
  public:
-  // `members` are the tree's running processes, oldest first. `group` is CMD's process group, or
-  // nullopt if the members outside that group will be terminated too.
-  std::vector<ProcessInfo> find(const std::vector<ProcessInfo>& members,
-                                std::optional<pid_t> group);
+  // Whether the members outside CMD's session outlive the hold, or are awaited or terminated.
+  enum class Daemons { left_running, covered };
+
+  // `members` are the tree's running processes, oldest first.
+  std::vector<ProcessInfo> find(const std::vector<ProcessInfo>& members, Daemons daemons);
 
  private:
   std::vector<ProcessInfo> known_;  // a reader may close its input before it has finished

@@ -197,7 +197,6 @@ void Supervisor::forward(int number) {
   }
   if (number == SIGHUP) {
     hangup_at_ = rpc::boottime_now().ns;  // it may as well be a reload
-    leftovers_.note_hangup();
   } else if (asks_to_end(number)) {
     stop_signal_ = number;
   }
@@ -249,7 +248,6 @@ void Supervisor::reap() {
 void Supervisor::on_ended(int wait_status) {
   leader_ended_ = true;
   relay_.forget_command();
-  if (terminal_.hung_up_while_given()) leftovers_.note_hangup();
   terminal_.take_back(leader_);
   const int status =
       WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : kExitSignalBase + WTERMSIG(wait_status);

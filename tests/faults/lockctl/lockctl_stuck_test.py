@@ -90,6 +90,16 @@ def test_the_lock_outlasts_a_step_that_lockctl_can_not_end(shell, start, cause):
         assert note_of(shell, "sudo").endswith(f"could not end: {step}")
 
 
+@pytest.mark.needs("other users", "capabilities")
+def test_another_users_step_in_its_own_process_group_keeps_the_lock(shell, start):
+    job = start("own", f"set -m; {OTHER_USER} sh -c 'echo $$; exec cat <&3' </dev/null &",
+                "--kill-grace", "100ms", without="kill")
+    assert f"can't end cat (pid {int(job.stdout.readline())})" in job.stderr.readline()
+    outlast(shell, "own", 1000)
+    job.stdin.close()
+    assert job.wait(30) == 0
+
+
 DAEMON = f"{OTHER_USER} setsid -f sh -c 'echo $$; exec cat <&3' 2>&-;"
 # As `sudo su app -c`: the step has a session of its own, and its parent dies of a signal. The
 # parent doesn't change its user, so lockctl can kill it.

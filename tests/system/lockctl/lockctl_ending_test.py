@@ -39,6 +39,7 @@ def ending_of(shell, lock):
     f"exec > >(cat | ({SLOW_READER})); echo data",
     f"exec > >({SLOW_READER}); sleep 60 & echo data",
     f"exec > >({SLOW_READER}); (trap '' TERM; exec sleep 60) & echo data",
+    f"exec > >({SLOW_READER}); timeout 99 sleep 60 & echo data",
     f"exec > >(timeout 60 sh -c '{SLOW_READER}' $0); echo data",
     "exec > >(cat >$0.in; exec </dev/null; sleep 0.05; sleep 1; mv $0.in $0; touch $0.held);"
     "sleep 60 & echo data",  # which keeps the pipe open until run has seen the reader
@@ -58,6 +59,21 @@ def test_a_process_in_the_background_is_ended(shell, script):
     assert done.returncode == UNFINISHED and not running(int(done.stdout))
     assert "ended what the command left running" in done.stderr
     assert ending_of(shell, "job")["note"].startswith("exit status 0; leftovers were ended: ")
+
+
+@pytest.mark.parametrize("options, status, expected", [
+    ([], 0, UNFINISHED), ([], 3, 3), (["--end-leftovers", "readers"], 0, 0)])
+@pytest.mark.parametrize("script", [
+    "timeout 1h sh -c '{}' &", "timeout 1h sh -c 'sh -c \"$0\" &' '{}';", "set -m; sh -c '{}' &"])
+def test_a_step_in_its_own_process_group_is_terminated(shell, script, options, status, expected):
+    step = script.format('trap "" TERM; echo $$; exec sleep 60')
+    job = shell.start("-q", "run", "job", "--kill-grace", "200ms", *options, "--", "bash", "-c",
+                      f"{step} read; exit {status}", stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                      stderr=subprocess.PIPE)
+    pid = int(job.stdout.readline())
+    job.stdin.close()
+    assert job.wait(30) == expected and not running(pid)
+    assert f"(pid {pid})" in job.stderr.read()
 
 
 @pytest.mark.parametrize("seconds, grace, status", [(1, "20s", 0), (60, "200ms", UNFINISHED)])
@@ -169,6 +185,12 @@ def test_elect_leads_until_the_daemon_has_exited(shell, logger):
     assert shell.code("elect", "-w", "500ms", "daemon", "--", "true") == 1
     assert job.communicate("logged\n", timeout=30) == ("logged\n", "") and job.returncode == 0
     assert not shell.holders("daemon")
+
+
+def test_elect_leads_until_a_service_in_its_own_process_group_has_exited(shell):
+    job, service = start_service(shell, "set -m; sh -c 'echo $$; exec cat' &")
+    assert f"(pid {service})" in job.stderr.readline()
+    assert job.communicate("served\n", timeout=30)[0] == "served\n" and job.returncode == 0
 
 
 def test_elect_terminates_the_daemon_of_a_failed_command(shell):

@@ -171,7 +171,7 @@ def leave_two_behind(shell, lock, pids_of, *options):
     return job, inside, outside
 
 
-def test_leftovers_are_named_and_only_the_group_is_ended(shell, lock, pids_of):
+def test_leftovers_are_named_and_only_a_daemon_is_left_running(shell, lock, pids_of):
     job, inside, outside = leave_two_behind(shell, lock, pids_of)
     assert not running(inside) and running(outside)
     ended, advice, kept = said_by(job).splitlines()

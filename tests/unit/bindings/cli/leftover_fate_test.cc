@@ -28,14 +28,16 @@ struct Row {
   // it.
   std::string fates;
   int input_ended_s = kDay;
+  bool is_in_session = false;  // of the processes outside the group
 };
 
 std::string fates_in(const Row& row) {
   std::string fates;
   for (const bool in_group : {true, false}) {
-    for (const LeftoverFacts facts : {LeftoverFacts{in_group, false, false},
-                                      {in_group, true, false, seconds(row.input_ended_s)},
-                                      {in_group, false, true}}) {
+    for (LeftoverFacts facts : {LeftoverFacts{in_group, false, false},
+                                {in_group, true, false, seconds(row.input_ended_s)},
+                                {in_group, false, true}}) {
+      facts.is_in_session = in_group || row.is_in_session;
       const Fate fate =
           fate_of(facts, {row.option, row.is_service, kGrace}, row.job, seconds(row.waited_s));
       fates += std::array{'A', 'E', 'L'}.at(static_cast<size_t>(fate));
@@ -93,18 +95,18 @@ TEST_CASE("leftovers: the option, the command's status and the time decide each 
   }
 }
 
-TEST_CASE("leftovers: after a SIGHUP, a step in the session is ended unless an option decides") {
-  const auto fate = [](EndLeftovers option, JobEnd job, bool is_reader) {
-    return fate_of({.is_reader = is_reader, .is_hung_up = true}, {option, kRun, kGrace}, job, {});
-  };
-  for (const JobEnd job : {success, failure}) {
-    for (const EndLeftovers option : {unset, readers}) {
-      CHECK(fate(option, job, false) == Fate::end);
-      CHECK(fate(option, job, true) == Fate::await);
-    }
-    CHECK(fate(EndLeftovers::wait, job, false) == Fate::await);
-    for (const EndLeftovers option : {group, none}) {
-      CHECK(fate(option, job, false) == Fate::leave);
+TEST_CASE("leftovers: run treats the session like the group, unless an option says otherwise") {
+  for (const EndLeftovers option : {unset, readers, group, all, none, EndLeftovers::wait}) {
+    for (const bool is_service : {kRun, kElect}) {
+      for (const JobEnd job : {success, failure, hangup, cut_short}) {
+        for (const int waited_s : {0, kDay}) {
+          Row row{option, is_service, job, waited_s, ""};
+          const std::string apart = fates_in(row);
+          row.is_in_session = true;
+          const bool is_like_group = !is_service && (option == unset || option == readers);
+          CHECK(fates_in(row).substr(4) == apart.substr(is_like_group ? 0 : 4, 3));
+        }
+      }
     }
   }
 }
