@@ -42,6 +42,8 @@ struct LeftoverFacts {
   // The time since another leftover last had the reader's pipe open for writing.
   std::chrono::nanoseconds input_ended_for = std::chrono::nanoseconds::max();
   bool is_in_session = false;  // CMD's Unix session
+  // It is in another session, but its parent or a member of that session is being terminated.
+  bool is_cut_off = false;
 };
 
 enum class Fate { await, end, leave };
@@ -74,6 +76,8 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
   }
   // A script's trap for SIGHUP may exit while a step with its own session is still running.
   if (job == JobEnd::hangup) return Fate::end;
+  // The parent was probably waiting for it, as in Python's run(step, start_new_session=True).
+  if (process.is_cut_off && policy.covers_session()) return Fate::end;
   return is_daemon || policy.option == none ? Fate::leave : Fate::end;
 }
 

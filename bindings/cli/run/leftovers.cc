@@ -40,6 +40,12 @@ std::vector<ProcessInfo> in_either_scan(std::vector<ProcessInfo> found,
   return found;
 }
 
+bool has_parent_or_session_in(const std::vector<ProcessInfo>& others, const ProcessInfo& process) {
+  return std::ranges::any_of(others, [&](const ProcessInfo& other) {
+    return other.pid == process.parent || other.session == process.session;
+  });
+}
+
 std::string wait_text(std::chrono::nanoseconds waited) {
   return format_duration(std::chrono::duration_cast<std::chrono::milliseconds>(waited));
 }
@@ -82,6 +88,8 @@ Leftovers::Verdict Leftovers::judge() {
                         .is_reader = contains(readers, process),
                         .is_opaque = contains(opaque, process),
                         .is_in_session = tree_.is_within(Reach::session, process)};
+    facts.is_cut_off = !facts.is_in_session && (has_parent_or_session_in(verdict.to_end, process) ||
+                                                has_parent_or_session_in(terminated_, process));
     if (fed_at_.contains(process.parent)) fed_at_.emplace(process.pid, fed_at_[process.parent]);
     if (fed_at_.contains(process.pid)) facts.input_ended_for = waited_ - fed_at_[process.pid];
     const bool had_term = contains(terminated_, process);
@@ -89,6 +97,7 @@ Leftovers::Verdict Leftovers::judge() {
     if (fate == Fate::await) verdict.awaited.push_back(process);
     if (fate != Fate::end) continue;
     verdict.to_end.push_back(process);
+    verdict.has_step_outside_session |= facts.is_cut_off && policy_.covers_session();
     // The cleanup processes that a SIGTERM handler starts must not get a SIGTERM themselves.
     const bool is_cleanup = kill_at_ && !contains(awaited_, process);
     if (had_term || is_cleanup || fate_of(facts, policy_, job_, {}) != Fate::await) continue;
@@ -120,7 +129,11 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
     report_overdue(verdict);
     terminate(verdict.to_end);
   }
-  if (verdict.awaited.empty()) return kill_at_.has_value();
+  if (verdict.awaited.empty()) {
+    // No Reach includes such a step without the daemons, so it can't wait for take_stock().
+    if (verdict.has_step_outside_session && !kill_at_) terminate(verdict.to_end);
+    return kill_at_.has_value();
+  }
   report_wait(verdict.awaited);
   // Terminate the leftovers that aren't awaited right away. They may have the readers' pipes open
   // for writing, and the readers would then never see EOF.
@@ -206,9 +219,9 @@ void Leftovers::report_wait(const Processes& awaited) {
   }
   note(context_,
        fmt::format(
-           "the command exited a minute ago; still keeping the lock for {}; to avoid waiting for "
-           "background processes, use --end-leftovers {}",
-           named(awaited), policy_.is_service ? "all" : "group, or --max-hold"));
+           "the command exited a minute ago; still keeping the lock for {}; to terminate all "
+           "background processes instead, even daemons, use --end-leftovers all{}",
+           named(awaited), policy_.is_service ? "" : "; to limit the wait, use --max-hold"));
 }
 
 void Leftovers::report_overdue(const Verdict& verdict) {
@@ -252,8 +265,8 @@ void Leftovers::report(bool is_unfinished) const {
   const bool has_chosen = policy_.option != EndLeftovers::unset;
   if (!ended_.empty()) {
     const char* advice =
-        "; start a service with systemctl or systemd-run, or keep such processes "
-        "with --end-leftovers none, or wait for them with --end-leftovers wait";
+        "; use --end-leftovers wait to wait for such processes, or start a daemon with "
+        "setsid -f DAEMON >LOG 2>&1";
     const bool omits_advice =
         is_ended_by_signal() || has_chosen || is_unfinished || policy_.is_service;
     note(context_,
@@ -261,10 +274,11 @@ void Leftovers::report(bool is_unfinished) const {
   }
   if (is_unfinished) {
     const char* last_advice =
-        policy_.is_service ? "--end-leftovers all suits a service that stays in the foreground, "
-                             "but can truncate the output of pipe readers"
-                           : "start a daemon with setsid; avoid --end-leftovers group, which can "
-                             "truncate the output of pipe readers";
+        policy_.is_service
+            ? "--end-leftovers all suits a service that stays in the foreground, "
+              "but can truncate the output of pipe readers"
+            : "start a daemon with setsid -f DAEMON >LOG 2>&1; avoid --end-leftovers "
+              "group, which can truncate the output of pipe readers";
     note(context_,
          fmt::format("the command succeeded, but lockctl terminated a background process, and so "
                      "exits with status 80; use --end-leftovers wait if that process is a step of "
@@ -284,8 +298,7 @@ void Leftovers::report(bool is_unfinished) const {
   }
   note_unless_quiet(
       context_, "still running without the lock, outside the command's session: " + named(kept_) +
-                    "; start a service with systemctl or systemd-run, or set "
-                    "--end-leftovers to terminate or wait for such processes");
+                    "; if that is a step of the job and not a daemon, use --end-leftovers wait");
 }
 
 std::string Leftovers::history_text() const {

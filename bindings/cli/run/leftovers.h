@@ -67,6 +67,7 @@ class Leftovers {
     Processes to_end;
     Processes overdue;  // those in to_end whose wait has just timed out
     bool has_overdue_opaque = false;
+    bool has_step_outside_session = false;  // in to_end
   };
 
   bool is_ended_by_signal() const { return is_cut_short() || job_ == JobEnd::hangup; }

@@ -53,7 +53,7 @@ def test_after_a_minute_a_wait_is_reported_and_that_of_a_failed_job_ends(shell, 
     tunnel = "exec 4> >(exec sleep 90); echo $!; exit "
     good, failed = start("good", tunnel + "0"), start("failed", tunnel + "3")
     pids = [int(job.stdout.readline()) for job in (good, failed)]
-    assert "--end-leftovers group" in good.stderr.readline()
+    assert "--end-leftovers all" in good.stderr.readline()
     assert "--end-leftovers readers" in failed.stderr.readline()
     assert failed.wait(30) == 3 and [running(pid) for pid in pids] == [True, False]
     os.kill(pids[0], signal.SIGTERM)

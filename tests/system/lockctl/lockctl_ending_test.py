@@ -76,6 +76,23 @@ def test_a_step_in_its_own_process_group_is_terminated(shell, script, options, s
     assert f"(pid {pid})" in job.stderr.read()
 
 
+@pytest.mark.parametrize("status, expected", [(0, UNFINISHED), (3, 3)])
+@pytest.mark.parametrize("logger", ["", "exec 3> >(cat);"])
+@pytest.mark.parametrize("step", [
+    "echo $$; exec sleep 60", 'trap "" TERM; echo $$; exec sleep 60',
+    '(trap "" TERM; sleep 60 & echo $!); exec sleep 60'], ids=["plain", "stubborn", "orphan"])
+def test_a_step_in_its_own_session_is_terminated_with_its_parent(shell, step, logger, status,
+                                                                 expected):
+    server = "echo $(setsid -f sh -c 'echo $$; exec sleep 60 >&-');"
+    job = shell.start("run", "job", "--kill-grace", "200ms", "--", "bash", "-c",
+                      f"{server} {logger} setsid -fw sh -c '{step}' & read; exit {status}",
+                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    daemon, pid = (int(job.stdout.readline()) for _ in range(2))
+    job.stdin.close()
+    assert job.wait(30) == expected and not running(pid) and running(daemon)
+    os.kill(daemon, signal.SIGKILL)
+
+
 @pytest.mark.parametrize("seconds, grace, status", [(1, "20s", 0), (60, "200ms", UNFINISHED)])
 def test_a_helper_that_ignores_sigterm_fails_the_job_only_if_it_is_killed(shell, seconds, grace,
                                                                           status):

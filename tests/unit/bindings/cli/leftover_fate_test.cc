@@ -111,4 +111,14 @@ TEST_CASE("leftovers: run treats the session like the group, unless an option sa
   }
 }
 
+TEST_CASE("leftovers: run terminates a step in another session together with its parent") {
+  const auto fate = [](EndLeftovers option, bool is_service) {
+    return fate_of({.is_cut_off = true}, {option, is_service, kGrace}, success, {});
+  };
+  CHECK(fate(unset, kRun) == Fate::end);
+  CHECK(fate(readers, kRun) == Fate::end);
+  CHECK(fate(group, kRun) == Fate::leave);
+  CHECK(fate(unset, kElect) == Fate::await);
+}
+
 }  // namespace holdfast::cli
