@@ -251,6 +251,13 @@ void ProcessTree::terminate(Reach reach) {
   wake_nested_guards();
 }
 
+void ProcessTree::terminate(const ProcessInfo& member) {
+  find_nested_runs();
+  send_signal(member, SIGTERM);
+  const Process* known = find(processes_, member.pid);
+  if (known != nullptr && !known->is_below_run) send_signal(member, SIGCONT);
+}
+
 void ProcessTree::kill(Reach reach) {
   if (reach == Reach::none) return;
   // Kill the known members first, because the deadline is near and a scan takes time.

@@ -74,6 +74,7 @@ class ProcessTree {
 
   // Sends SIGTERM, followed by SIGCONT so that stopped members can handle it.
   void terminate(Reach reach);
+  void terminate(const ProcessInfo& member);  // of the last scan
   // Sends SIGKILL. Repeat it until count() is empty: a member may fork before the signal arrives.
   void kill(Reach reach);
 

@@ -145,8 +145,7 @@ void Leftovers::terminate(const Processes& processes) {
   for (const ProcessInfo& process : processes) {
     if (contains(terminated_, process)) continue;
     note_ended(process);
-    send_signal(process, SIGTERM);
-    send_signal(process, SIGCONT);
+    tree_.terminate(process);
     terminated_.push_back(process);
     kill_at_ = waited_ + policy_.grace;
   }

@@ -346,6 +346,25 @@ def test_an_outer_run_that_does_not_ride_out_never_wakes_a_paused_job(cell, star
     job.check_killed()
 
 
+@pytest.mark.needs("tracing")
+def test_terminating_a_nested_run_in_the_background_never_wakes_its_paused_job(cell, shell):
+    """The inner lockctl is held up, because it would kill its job as soon as it gets SIGTERM."""
+    work = "trap 'echo woken' TERM; echo $$ $PPID; while :; do sleep 0.01; done"
+    inner = shell.command("run", "inner", "--ttl", f"{TTL}s", "--ride-out", "2m", "--",
+                          "sh", "-c", work)
+    job = shell.start("run", "job", "--ttl", "2m", "--", "bash", "-c",
+                      'exec 3> >(cat); "$@" & read', "bash", *inner,
+                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    worker, nested = map(int, job.stdout.readline().split())
+    cell.pause(1)
+    wait_for(lambda: is_stopped(worker), "it is paused")
+    with traced(nested, "-e", "inject=poll,ppoll:delay_exit=60s"):
+        job.stdin.close()
+        wait_for(lambda: not running(worker), "it is killed")
+    cell.resume(1)
+    assert job.stdout.read() == ""
+
+
 @pytest.mark.needs("other users", "capabilities")
 def test_a_job_with_another_users_process_is_ended_in_time(cell, shell):
     """As sudo does, the shell passes its TERM on: here by the end of a pipe."""
