@@ -79,13 +79,13 @@ bool wait_for_go(int fd) {
 
 Child::Child(const std::vector<std::string>& command,
              const std::vector<std::pair<std::string, std::string>>& environment,
-             const Inherited& inherited) {
+             const Inherited& inherited, Own own) {
   const ExecArguments exec(command, environment);
   Pipe go, exec_error;
   pid_ = fork();
   if (pid_ < 0) throw cannot_start("a process", errno);
   if (pid_ == 0) {
-    setpgid(0, 0);
+    own == Own::group ? setpgid(0, 0) : setsid();
     close(go.write_end.get());  // or it would wait for itself
     if (!wait_for_go(go.read_end.get())) _exit(kExitCannotRun);
     restore_signals(inherited);
@@ -96,7 +96,7 @@ Child::Child(const std::vector<std::string>& command,
     _exit(kExitCannotRun);
   }
   // In both processes: whoever is first, it is done before anyone relies on it.
-  setpgid(pid_, pid_);
+  if (own == Own::group) setpgid(pid_, pid_);
   go_ = std::move(go.write_end);
   exec_error_ = std::move(exec_error.read_end);
 }

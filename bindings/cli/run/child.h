@@ -1,4 +1,4 @@
-// CMD as a child process in a process group of its own.
+// CMD or a hook, as a child process in a process group or session of its own.
 #pragma once
 
 #include <string>
@@ -13,13 +13,15 @@ namespace holdfast::cli {
 
 class Child {
  public:
+  enum class Own { group, session };
+
   // Forks. The child waits for start() and, if this process dies before, ends without having run
   // anything: at no time does CMD run without a guard that knows it. Signal mask and dispositions
   // become those that lockctl was started with. `environment` replaces the variables by which a
   // surrounding run tells of its locks. Failure: no process to be had.
   Child(const std::vector<std::string>& command,
         const std::vector<std::pair<std::string, std::string>>& environment,
-        const Inherited& inherited);
+        const Inherited& inherited, Own own);
 
   pid_t pid() const { return pid_; }
   // Lets CMD run.

@@ -32,7 +32,9 @@ void JeopardyHook::run(const char* event, Deadline deadline) {
   try {
     // Asked beforehand, since waiting for the child's exec could block.
     if (access("/bin/sh", X_OK) != 0) throw Failure(kExitCannotRun, "internal", strerror(errno));
-    Child({"/bin/sh", "-c", command_}, environment, context_.inherited).start();
+    // In our session, a surrounding run would terminate the hook before it has reported the loss.
+    Child({"/bin/sh", "-c", command_}, environment, context_.inherited, Child::Own::session)
+        .start();
   } catch (const Failure& failure) {
     context_.complain(failure.code(), std::string("cannot run --on-jeopardy: ") + failure.what());
   }

@@ -17,7 +17,7 @@
 namespace holdfast::cli {
 namespace {
 
-// A `tee` behind CMD's output needs a moment to finish, and `setsid daemon &` to leave the group.
+// A `tee` behind CMD's output needs a moment to finish, and `setsid daemon &` to detach.
 constexpr int64_t kSettleNs = 100'000'000;
 constexpr int kLookMs = 10;       // between looks whether the tree is gone
 constexpr int kSlowLookMs = 200;  // the same, when that may take long
@@ -91,7 +91,7 @@ Outcome Supervisor::run(const std::vector<std::string>& command,
                         std::vector<std::pair<std::string, std::string>> environment) {
   if (guard_.was_killed()) guard_.restart();  // the wait for the lock may have been long
   environment.push_back(tree_.mark());
-  Child child(command, environment, context_.inherited);
+  Child child(command, environment, context_.inherited, Child::Own::group);
   start(child);
   child.start();
   for (step(); !finished_; step()) wait();

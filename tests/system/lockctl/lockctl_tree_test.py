@@ -194,6 +194,15 @@ def test_an_option_chooses_which_leftovers_are_ended(shell, lock, pids_of, choic
     assert [f"(pid {pid})" not in said for pid in pids] == lives
 
 
+def test_the_hook_of_a_nested_run_outlives_the_outer_job(shell, lock, pids_of):
+    inner = shlex.join(shell.command("run", lock + "/inner", "--max-hold", "100ms",
+                                     "--on-jeopardy", f"exec {WORK}", "--", "sleep", "600"))
+    job = start_job(shell, lock, inner + ";")
+    (hook,) = pids_of(job, 1)
+    let_it_end(job)
+    assert running(hook)
+
+
 @pytest.mark.parametrize("verb", ["run", "elect"])
 def test_a_daemon_that_is_started_last_is_found_too(shell, lock, verb):
     done = shell.run(verb, lock, "--end-leftovers", "all", "--", "sh", "-c",
