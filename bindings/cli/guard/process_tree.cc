@@ -59,16 +59,13 @@ void ProcessTree::begin(pid_t leader, uint64_t started) {
 
 bool ProcessTree::is_within(Reach reach, const ProcessInfo& member) const {
   if (reach == Reach::group) return member.group == group_.id();
-  return reach == Reach::session ? member.session == session_ : reach == Reach::all;
+  if (reach == Reach::none || reach == Reach::all) return reach == Reach::all;
+  if (member.session == session_) return true;
+  const Process* known = find(processes_, member.pid);
+  return reach == Reach::attached && known != nullptr && known->is_attached;
 }
 
 // -- finding the members --------------------------------------------------------------------------
-
-ProcessTree::Process* ProcessTree::find(std::vector<Process>& list, pid_t pid) {
-  const auto found =
-      std::ranges::lower_bound(list, pid, {}, [](const Process& each) { return each.info.pid; });
-  return found != list.end() && found->info.pid == pid ? &*found : nullptr;
-}
 
 bool ProcessTree::is_command(const ProcessInfo& process) const {
   return process.pid == group_.id() && process.started == started_;
@@ -127,6 +124,30 @@ void ProcessTree::add_relatives() {
       if (!is_member(info.parent) && !is_member(info.group) && !is_member(info.session)) continue;
       process.role = Role::member;
       grew = true;
+    }
+  }
+  find_attached();
+}
+
+void ProcessTree::find_attached() {
+  for (Process& process : processes_) {
+    process.is_attached = process.role == Role::member &&
+                          (process.stays_attached || process.info.session == session_);
+  }
+  for (bool grew = true; std::exchange(grew, false);) {
+    for (Process& process : processes_) {
+      const ProcessInfo& info = process.info;
+      if (process.role != Role::member || !info.running) continue;
+      const auto inherit = [&](const Process* relative) {
+        if (relative == nullptr) return;
+        if (relative->is_attached) grew |= !std::exchange(process.is_attached, true);
+        if (relative->stays_attached) grew |= !std::exchange(process.stays_attached, true);
+      };
+      inherit(find(processes_, info.parent));
+      inherit(find(processes_, info.session));
+      // A terminated session leader may have forked and exited since the previous scan.
+      const Process* former_leader = find(earlier_, info.session);
+      if (former_leader != nullptr && former_leader->stays_attached) inherit(former_leader);
     }
   }
 }
@@ -243,6 +264,7 @@ void ProcessTree::terminate(Reach reach) {
   // to it, and the cleanup processes that a SIGTERM handler starts must not get the SIGTERM.
   if (reach != Reach::group) record_steps();
   find_nested_runs();
+  for (Process& process : processes_) process.stays_attached = process.is_attached;
   group_.terminate();
   if (reach == Reach::group) return;
   signal_outside_group(SIGTERM, reach);
@@ -254,8 +276,10 @@ void ProcessTree::terminate(Reach reach) {
 void ProcessTree::terminate(const ProcessInfo& member) {
   find_nested_runs();
   send_signal(member, SIGTERM);
-  const Process* known = find(processes_, member.pid);
-  if (known != nullptr && !known->is_below_run) send_signal(member, SIGCONT);
+  Process* known = find(processes_, member.pid);
+  if (known == nullptr) return;
+  known->stays_attached = known->is_attached;
+  if (!known->is_below_run) send_signal(member, SIGCONT);
 }
 
 void ProcessTree::kill(Reach reach) {

@@ -16,12 +16,17 @@
 // to stop the job. CMD may have been waiting for it. Steps must be recorded at that time: once its
 // parents have died, a step under `sudo su app -c` is an orphan in its own session, like a daemon.
 //
+// A member is *attached* if it is in CMD's session, or if its parent or session leader is attached.
+// So the child of a waiting `su -c` is attached, and an orphaned daemon is not. A member that is
+// attached when it or that relative is terminated stays so, although it then becomes an orphan.
+//
 // Without a usable /proc, the tree is CMD's process group. Only the constructor, mark(), running()
 // and resume() allocate. The rest is async-signal-safe, because the guard process uses it too.
 #pragma once
 
 #include <sys/types.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -33,8 +38,8 @@
 namespace holdfast::cli {
 
 // The part of the tree that must have exited before the lock is released: CMD's process group,
-// CMD's session, or the whole tree.
-enum class Reach { none, group, session, all };
+// CMD's session, the attached members, or the whole tree.
+enum class Reach { none, group, session, attached, all };
 
 class ProcessTree {
  public:
@@ -104,16 +109,24 @@ class ProcessTree {
     ProcessInfo info;
     Role role = Role::stranger;
     bool signalled = false;  // since the last scan
+    bool is_attached = false;
+    bool stays_attached = false;
     bool is_recorded_step = false;
     bool is_nested_run = false;
     bool is_nested_guard = false;
     bool is_below_run = false;  // it descends from a nested run, and isn't that run's own guard
   };
 
-  static Process* find(std::vector<Process>& list, pid_t pid);
+  template <class List>
+  static auto* find(List& list, pid_t pid) {
+    const auto found =
+        std::ranges::lower_bound(list, pid, {}, [](const Process& each) { return each.info.pid; });
+    return found != list.end() && found->info.pid == pid ? &*found : nullptr;
+  }
   void look();
   void look_for_marks();
   void add_relatives();
+  void find_attached();
   bool is_command(const ProcessInfo& process) const;
   void record_steps_of_last_look();
   Census count_once(Reach reach);

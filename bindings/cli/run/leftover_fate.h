@@ -24,8 +24,8 @@ struct LeftoverPolicy {
   }
   // A service may daemonize, and must not run beside the next leader.
   constexpr bool covers_daemons() const { return is_service && awaits_readers(); }
-  // `timeout` and `set -m` give a step its own process group, and it must not outlive the hold.
-  constexpr bool covers_session() const { return !is_service && awaits_readers(); }
+  // `timeout`, `set -m` and `su` move a step out of CMD's group, and it must not outlive the hold.
+  constexpr bool covers_attached() const { return !is_service && awaits_readers(); }
 };
 
 enum class JobEnd {
@@ -41,9 +41,7 @@ struct LeftoverFacts {
   bool is_opaque = false;    // its descriptors can't be read, so it may be a reader
   // The time since another leftover last had the reader's pipe open for writing.
   std::chrono::nanoseconds input_ended_for = std::chrono::nanoseconds::max();
-  bool is_in_session = false;  // CMD's Unix session
-  // It is in another session, but its parent or a member of that session is being terminated.
-  bool is_cut_off = false;
+  bool is_attached = false;  // see process_tree.h
 };
 
 enum class Fate { await, end, leave };
@@ -54,8 +52,7 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
   using enum EndLeftovers;
   if (job == JobEnd::cut_short || policy.option == all) return Fate::end;
   if (policy.option == wait) return Fate::await;
-  const bool is_daemon =
-      !process.is_in_group && !(process.is_in_session && policy.covers_session());
+  const bool is_daemon = !process.is_in_group && !(process.is_attached && policy.covers_attached());
   if (policy.awaits_readers()) {
     const bool is_bounded = job != JobEnd::success && policy.option == unset;
     const auto bound = is_bounded && policy.is_service ? policy.grace : kLeftoverPatience;
@@ -76,8 +73,6 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
   }
   // A script's trap for SIGHUP may exit while a step with its own session is still running.
   if (job == JobEnd::hangup) return Fate::end;
-  // The parent was probably waiting for it, as in Python's run(step, start_new_session=True).
-  if (process.is_cut_off && policy.covers_session()) return Fate::end;
   return is_daemon || policy.option == none ? Fate::leave : Fate::end;
 }
 

@@ -40,12 +40,6 @@ std::vector<ProcessInfo> in_either_scan(std::vector<ProcessInfo> found,
   return found;
 }
 
-bool has_parent_or_session_in(const std::vector<ProcessInfo>& others, const ProcessInfo& process) {
-  return std::ranges::any_of(others, [&](const ProcessInfo& other) {
-    return other.pid == process.parent || other.session == process.session;
-  });
-}
-
 std::string wait_text(std::chrono::nanoseconds waited) {
   return format_duration(std::chrono::duration_cast<std::chrono::milliseconds>(waited));
 }
@@ -87,9 +81,7 @@ Leftovers::Verdict Leftovers::judge() {
     LeftoverFacts facts{.is_in_group = process.group == tree_.group().id(),
                         .is_reader = contains(readers, process),
                         .is_opaque = contains(opaque, process),
-                        .is_in_session = tree_.is_within(Reach::session, process)};
-    facts.is_cut_off = !facts.is_in_session && (has_parent_or_session_in(verdict.to_end, process) ||
-                                                has_parent_or_session_in(terminated_, process));
+                        .is_attached = tree_.is_within(Reach::attached, process)};
     if (fed_at_.contains(process.parent)) fed_at_.emplace(process.pid, fed_at_[process.parent]);
     if (fed_at_.contains(process.pid)) facts.input_ended_for = waited_ - fed_at_[process.pid];
     const bool had_term = contains(terminated_, process);
@@ -97,7 +89,6 @@ Leftovers::Verdict Leftovers::judge() {
     if (fate == Fate::await) verdict.awaited.push_back(process);
     if (fate != Fate::end) continue;
     verdict.to_end.push_back(process);
-    verdict.has_step_outside_session |= facts.is_cut_off && policy_.covers_session();
     // The cleanup processes that a SIGTERM handler starts must not get a SIGTERM themselves.
     const bool is_cleanup = kill_at_ && !contains(awaited_, process);
     if (had_term || is_cleanup || fate_of(facts, policy_, job_, {}) != Fate::await) continue;
@@ -129,11 +120,7 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
     report_overdue(verdict);
     terminate(verdict.to_end);
   }
-  if (verdict.awaited.empty()) {
-    // No Reach includes such a step without the daemons, so it can't wait for take_stock().
-    if (verdict.has_step_outside_session && !kill_at_) terminate(verdict.to_end);
-    return kill_at_.has_value();
-  }
+  if (verdict.awaited.empty()) return kill_at_.has_value();
   report_wait(verdict.awaited);
   // Terminate the leftovers that aren't awaited right away. They may have the readers' pipes open
   // for writing, and the readers would then never see EOF.
@@ -158,7 +145,7 @@ Reach Leftovers::take_stock() {
   };
   Reach reach = Reach::none;
   if (is_ended({.is_in_group = true})) reach = Reach::group;
-  if (is_ended({.is_in_session = true})) reach = Reach::session;
+  if (is_ended({.is_attached = true})) reach = Reach::attached;
   if (is_ended({})) reach = Reach::all;
   if (!proc_is_usable() && tree_.group().alive()) note_cut_off();
   const Processes first_scan = tree_.running();
@@ -252,7 +239,9 @@ void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock, bo
     outcome += fmt::format(
         "; to give up {}, which may still write, and release the lock, send SIGTERM to lockctl",
         named(daemons));
-    const auto is_step = [this](const ProcessInfo& each) { return tree_.is_step(each); };
+    const auto is_step = [this](const ProcessInfo& each) {
+      return tree_.is_step(each) || tree_.is_within(Reach::attached, each);
+    };
     if (std::ranges::none_of(daemons, is_step)) outcome += ", or use --end-leftovers none";
   }
   note(context_,

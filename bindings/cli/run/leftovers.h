@@ -18,7 +18,7 @@ namespace holdfast::cli {
 class Leftovers {
  public:
   Leftovers(const Context& context, ProcessTree& tree, LeftoverPolicy policy)
-      : context_(context), tree_(tree), policy_(policy) {}
+      : context_(context), tree_(tree), policy_(policy), readers_(tree) {}
 
   // Call this as soon as CMD exits. It looks for leftovers that read CMD's output from a pipe
   // (pipe_readers.h), and can't recognize one that has already closed that pipe. Returns whether
@@ -67,7 +67,6 @@ class Leftovers {
     Processes to_end;
     Processes overdue;  // those in to_end whose wait has just timed out
     bool has_overdue_opaque = false;
-    bool has_step_outside_session = false;  // in to_end
   };
 
   bool is_ended_by_signal() const { return is_cut_short() || job_ == JobEnd::hangup; }

@@ -92,8 +92,8 @@ std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& membe
     if (is_near && input && !endless.contains(*input) && !contains(known_, process)) {
       known_.push_back(process);
     }
-    const bool is_helper =
-        is_near && std::ranges::count(readers, process.parent, &ProcessInfo::pid) > 0;
+    const bool is_helper = tree_.is_within(Reach::attached, process) &&
+                           std::ranges::count(readers, process.parent, &ProcessInfo::pid) > 0;
     if (is_helper || contains(known_, process)) {
       readers.push_back(process);
     } else {
@@ -105,7 +105,7 @@ std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& membe
   // A daemon keeps its inherited pipes open. The readers of those pipes would never see EOF, so
   // don't wait for them.
   for (const ProcessInfo& other : others) {
-    if (other.session == getsid(0)) continue;
+    if (tree_.is_within(Reach::attached, other)) continue;
     const std::set<PipeId> kept = pipes_of(other.pid, S_IWUSR);
     const auto waits_for_daemon = [&](const ProcessInfo& reader) {
       const auto input = pipe_at(descriptors_of(reader.pid) / "0");

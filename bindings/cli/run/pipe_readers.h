@@ -3,25 +3,29 @@
 //
 // A *reader* is in CMD's session, and its standard input is a pipe that the job created. Its
 // descendants count too. But the pipe must eventually reach EOF, so its writers must themselves be
-// readers, or younger processes in CMD's session, which get terminated. For example, `tail -f log |
+// readers, or younger attached processes, which get terminated. For example, `tail -f log |
 // grep x &` has no reader.
 #pragma once
 
 #include <vector>
 
+#include "bindings/cli/guard/process_tree.h"
 #include "bindings/cli/process/proc_files.h"
 
 namespace holdfast::cli {
 
 class PipeReaders {
  public:
-  // Whether the members outside CMD's session outlive the hold, or are awaited or terminated.
+  explicit PipeReaders(const ProcessTree& tree) : tree_(tree) {}
+
+  // Whether the members that aren't attached outlive the hold, or are awaited or terminated.
   enum class Daemons { left_running, covered };
 
   // `members` are the tree's running processes, oldest first.
   std::vector<ProcessInfo> find(const std::vector<ProcessInfo>& members, Daemons daemons);
 
  private:
+  const ProcessTree& tree_;
   std::vector<ProcessInfo> known_;  // a reader may close its input before it has finished
 };
 

@@ -3,6 +3,7 @@ about to finish, and the history tells how each job ended."""
 
 import os
 import re
+import shlex
 import signal
 import subprocess
 import time
@@ -40,6 +41,8 @@ def ending_of(shell, lock):
     f"exec > >({SLOW_READER}); sleep 60 & echo data",
     f"exec > >({SLOW_READER}); (trap '' TERM; exec sleep 60) & echo data",
     f"exec > >({SLOW_READER}); timeout 99 sleep 60 & echo data",
+    f"exec > >({SLOW_READER}); setsid -fw sleep 60 & echo data",
+    f"exec > >(setsid -fw sh -c '{SLOW_READER}' $0); echo data",
     f"exec > >(timeout 60 sh -c '{SLOW_READER}' $0); echo data",
     "exec > >(cat >$0.in; exec </dev/null; sleep 0.05; sleep 1; mv $0.in $0; touch $0.held);"
     "sleep 60 & echo data",  # which keeps the pipe open until run has seen the reader
@@ -91,6 +94,18 @@ def test_a_step_in_its_own_session_is_terminated_with_its_parent(shell, step, lo
     job.stdin.close()
     assert job.wait(30) == expected and not running(pid) and running(daemon)
     os.kill(daemon, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("logger", ["", "exec 3> >(cat);"])
+@pytest.mark.parametrize("wrapper, trap", [
+    ("", "setsid -fw sh -c 'echo $$; exec sleep 60'"), ("setsid -fw", "sleep 60 & echo $!; exit")])
+def test_a_step_that_starts_during_the_kill_grace_is_killed(shell, wrapper, trap, logger):
+    parent = f"trap {shlex.quote(trap)} TERM; echo ready; sleep 60 & wait"
+    job = shell.start("run", "job", "--", "bash", "-c", f'{logger} {wrapper} sh -c "$0" & read; :',
+                      parent, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    assert job.stdout.readline() == "ready\n"
+    job.stdin.close()
+    assert job.wait(30) == UNFINISHED and not running(int(job.stdout.readline()))
 
 
 @pytest.mark.parametrize("seconds, grace, status", [(1, "20s", 0), (60, "200ms", UNFINISHED)])

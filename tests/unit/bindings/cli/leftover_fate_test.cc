@@ -28,7 +28,7 @@ struct Row {
   // it.
   std::string fates;
   int input_ended_s = kDay;
-  bool is_in_session = false;  // of the processes outside the group
+  bool is_attached = false;  // of the processes outside the group
 };
 
 std::string fates_in(const Row& row) {
@@ -37,7 +37,7 @@ std::string fates_in(const Row& row) {
     for (LeftoverFacts facts : {LeftoverFacts{in_group, false, false},
                                 {in_group, true, false, seconds(row.input_ended_s)},
                                 {in_group, false, true}}) {
-      facts.is_in_session = in_group || row.is_in_session;
+      facts.is_attached = in_group || row.is_attached;
       const Fate fate =
           fate_of(facts, {row.option, row.is_service, kGrace}, row.job, seconds(row.waited_s));
       fates += std::array{'A', 'E', 'L'}.at(static_cast<size_t>(fate));
@@ -95,30 +95,20 @@ TEST_CASE("leftovers: the option, the command's status and the time decide each 
   }
 }
 
-TEST_CASE("leftovers: run treats the session like the group, unless an option says otherwise") {
+TEST_CASE("leftovers: run treats attached processes like the group, unless an option decides") {
   for (const EndLeftovers option : {unset, readers, group, all, none, EndLeftovers::wait}) {
     for (const bool is_service : {kRun, kElect}) {
       for (const JobEnd job : {success, failure, hangup, cut_short}) {
         for (const int waited_s : {0, kDay}) {
           Row row{option, is_service, job, waited_s, ""};
           const std::string apart = fates_in(row);
-          row.is_in_session = true;
+          row.is_attached = true;
           const bool is_like_group = !is_service && (option == unset || option == readers);
           CHECK(fates_in(row).substr(4) == apart.substr(is_like_group ? 0 : 4, 3));
         }
       }
     }
   }
-}
-
-TEST_CASE("leftovers: run terminates a step in another session together with its parent") {
-  const auto fate = [](EndLeftovers option, bool is_service) {
-    return fate_of({.is_cut_off = true}, {option, is_service, kGrace}, success, {});
-  };
-  CHECK(fate(unset, kRun) == Fate::end);
-  CHECK(fate(readers, kRun) == Fate::end);
-  CHECK(fate(group, kRun) == Fate::leave);
-  CHECK(fate(unset, kElect) == Fate::await);
 }
 
 }  // namespace holdfast::cli
