@@ -37,7 +37,8 @@ bool lists_only(std::string_view list, pid_t one, pid_t other) {
 
 }  // namespace
 
-ProcessTree::ProcessTree() : session_(getsid(0)), steps_(kMaxProcesses) {
+ProcessTree::ProcessTree()
+    : session_(getsid(0)), steps_(kMaxProcesses), kept_attached_(kMaxProcesses) {
   std::random_device random;
   mark_ = "HOLDFAST_RUN_" + std::to_string(uint64_t{random()} << 32U | random()) + "=1";
   // A container's PID 1 adopts all orphans, not only CMD's.
@@ -131,8 +132,11 @@ void ProcessTree::add_relatives() {
 
 void ProcessTree::find_attached() {
   for (Process& process : processes_) {
-    process.is_attached = process.role == Role::member &&
-                          (process.stays_attached || process.info.session == session_);
+    const bool is_member = process.role == Role::member;
+    if (is_member && !process.stays_attached) {
+      process.stays_attached = kept_attached_.may_contain(process.info);
+    }
+    process.is_attached = is_member && (process.stays_attached || process.info.session == session_);
   }
   for (bool grew = true; std::exchange(grew, false);) {
     for (Process& process : processes_) {
@@ -141,7 +145,7 @@ void ProcessTree::find_attached() {
       const auto inherit = [&](const Process* relative) {
         if (relative == nullptr) return;
         if (relative->is_attached) grew |= !std::exchange(process.is_attached, true);
-        if (relative->stays_attached) grew |= !std::exchange(process.stays_attached, true);
+        if (relative->stays_attached) grew |= keep_attached(process);
       };
       inherit(find(processes_, info.parent));
       inherit(find(processes_, info.session));
@@ -150,6 +154,12 @@ void ProcessTree::find_attached() {
       if (former_leader != nullptr && former_leader->stays_attached) inherit(former_leader);
     }
   }
+}
+
+bool ProcessTree::keep_attached(Process& process) {
+  if (!process.is_attached || std::exchange(process.stays_attached, true)) return false;
+  kept_attached_.add(process.info);
+  return true;
 }
 
 // Marks the nested runs, their guards and their descendants. The marks stay even if a nested run is
@@ -264,7 +274,7 @@ void ProcessTree::terminate(Reach reach) {
   // to it, and the cleanup processes that a SIGTERM handler starts must not get the SIGTERM.
   if (reach != Reach::group) record_steps();
   find_nested_runs();
-  for (Process& process : processes_) process.stays_attached = process.is_attached;
+  for (Process& process : processes_) keep_attached(process);
   group_.terminate();
   if (reach == Reach::group) return;
   signal_outside_group(SIGTERM, reach);
@@ -275,10 +285,10 @@ void ProcessTree::terminate(Reach reach) {
 
 void ProcessTree::terminate(const ProcessInfo& member) {
   find_nested_runs();
-  send_signal(member, SIGTERM);
   Process* known = find(processes_, member.pid);
-  if (known == nullptr) return;
-  known->stays_attached = known->is_attached;
+  if (known == nullptr) return;  // it has exited since an earlier scan
+  keep_attached(*known);
+  send_signal(member, SIGTERM);
   if (!known->is_below_run) send_signal(member, SIGCONT);
 }
 

@@ -17,8 +17,8 @@
 // parents have died, a step under `sudo su app -c` is an orphan in its own session, like a daemon.
 //
 // A member is *attached* if it is in CMD's session, or if its parent or session leader is attached.
-// So the child of a waiting `su -c` is attached, and an orphaned daemon is not. A member that is
-// attached when it or that relative is terminated stays so, although it then becomes an orphan.
+// So the child of a waiting `su -c` is attached, and an orphaned daemon is not. Once an attached
+// member is terminated, it and its descendants stay attached, even if they become orphans.
 //
 // Without a usable /proc, the tree is CMD's process group. Only the constructor, mark(), running()
 // and resume() allocate. The rest is async-signal-safe, because the guard process uses it too.
@@ -79,7 +79,7 @@ class ProcessTree {
 
   // Sends SIGTERM, followed by SIGCONT so that stopped members can handle it.
   void terminate(Reach reach);
-  void terminate(const ProcessInfo& member);  // of the last scan
+  void terminate(const ProcessInfo& member);
   // Sends SIGKILL. Repeat it until count() is empty: a member may fork before the signal arrives.
   void kill(Reach reach);
 
@@ -127,6 +127,7 @@ class ProcessTree {
   void look_for_marks();
   void add_relatives();
   void find_attached();
+  bool keep_attached(Process& process);  // returns whether that is new
   bool is_command(const ProcessInfo& process) const;
   void record_steps_of_last_look();
   Census count_once(Reach reach);
@@ -147,6 +148,7 @@ class ProcessTree {
   std::vector<const Process*> by_age_;  // the oldest first, after look_closely()
   bool stood_still_ = false;            // the last scan of pause() found all stopped
   SharedProcessSet steps_;
+  SharedProcessSet kept_attached_;  // for the guard, which may only see them as orphans
 };
 
 }  // namespace holdfast::cli

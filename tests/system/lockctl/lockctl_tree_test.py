@@ -55,9 +55,9 @@ def pids_of():
         yield read
 
 
-def start_job(shell, lock, script, *options, ttl="1h"):
+def start_job(shell, lock, script, *options, ttl="1h", grace="200ms"):
     """The job runs `script`, and ends by itself when it gets a line."""
-    return shell.start("run", lock, "--ttl", ttl, "--kill-grace", "200ms", *options, "--",
+    return shell.start("run", lock, "--ttl", ttl, "--kill-grace", grace, *options, "--",
                        "bash", "-c", script + " read line",
                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
@@ -236,6 +236,17 @@ def test_a_new_guard_knows_the_tree_and_the_lease(shell, lock, pids_of):
     os.kill(first, signal.SIGKILL)
     wait_for(lambda: guard_of(job) not in (None, first), "there is a new guard")
     job.kill()
+    check_saw_nobody(rival)
+
+
+@pytest.mark.parametrize("name", ["KILL", "STOP"])
+def test_the_guard_kills_a_step_whose_parent_lockctl_has_terminated(shell, lock, pids_of, name):
+    job = start_job(shell, lock, f"setsid -fw {STUBBORN} & echo $!;", ttl="8s", grace="2s")
+    parent, step = sorted(pids_of(job, 2), key=lambda pid: os.getsid(pid) == pid)
+    rival = queue_up(shell, lock, [step])
+    print(file=job.stdin, flush=True)
+    wait_for(lambda: not running(parent), "the kill grace begins")
+    job.send_signal(getattr(signal, "SIG" + name))
     check_saw_nobody(rival)
 
 
