@@ -47,13 +47,14 @@ function findingItem({ code, severity, node, message, advice }, isHeadline) {
     quiet(parts));
 }
 
-function origin({ status, identity, seenAt, staleMs }) {
+function origin({ status, identity, seenAt, staleMs, hasTimedOut = false }) {
   const since = Date.now() - seenAt;
   const isAnonymous = identity.name === "*";
   const caller = isAnonymous ? "your" : [text(identity.name), "'s"];
   return quiet(`Node ${status.answeredBy} answered `, caller, " request",
     since < 1000 ? " just now. " : ` ${duration(since)} ago. `,
     isAnonymous && "You are not authenticated. ",
+    hasTimedOut && "The node didn't respond to lock queries. ",
     staleMs !== null && `Its data is ${duration(staleMs + since)} old, and may be out of date.`);
 }
 

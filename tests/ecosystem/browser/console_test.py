@@ -401,6 +401,31 @@ def test_it_shows_the_status_of_a_proxys_own_response(browser, well, status, bod
         browser.wait_text("The cell is well.")
 
 
+def test_the_tables_stay_marked_as_old_while_lock_queries_time_out(browser, single):
+    session_on(single, "holder").hold("before")
+    responds = threading.Event()
+
+    def hold_back(path):
+        if path.startswith("/v1/waits"):
+            responds.wait(120)
+
+    with proxy_to(single.nodes[1], hold_back) as address:
+        browser.open(address)
+        assert "Its data is" not in browser.wait_text("didn't respond to lock queries", "Nodes")
+        responds.set()
+        wait_names(browser, ["before"])
+        responds.clear()
+        text = browser.wait_text("The cell is well.", "didn't respond to lock queries")
+        assert names(browser) == ["before"] and browser.texts("main.old")
+        minutes, seconds = re.search(r"Its data is (?:(\d+)m)?(\d*)s? old", text).groups()
+        assert minutes or int(seconds) >= 8
+
+        session_on(single, "holder").hold("later")
+        responds.set()
+        wait_names(browser, ["before", "later"])
+        assert not browser.texts("main.old") and "lock queries" not in browser.texts("main")[0]
+
+
 def test_it_shows_an_elections_value_and_each_holders_ttl(browser, single):
     api = Api(single.nodes[1].address)
     election = {"name": "scheduler", "kind": "election"}
