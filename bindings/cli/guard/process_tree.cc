@@ -35,10 +35,15 @@ bool lists_only(std::string_view list, pid_t one, pid_t other) {
   return true;
 }
 
+// A session is identified by its leader's pid, even after the leader has exited.
+ProcessInfo session_of(const ProcessInfo& process) {
+  return {.pid = process.session};
+}
+
 }  // namespace
 
 ProcessTree::ProcessTree()
-    : session_(getsid(0)), steps_(kMaxProcesses), kept_attached_(kMaxProcesses) {
+    : session_(getsid(0)), steps_(kMaxProcesses), kept_sessions_(kMaxProcesses) {
   std::random_device random;
   mark_ = "HOLDFAST_RUN_" + std::to_string(uint64_t{random()} << 32U | random()) + "=1";
   // A container's PID 1 adopts all orphans, not only CMD's.
@@ -133,10 +138,9 @@ void ProcessTree::add_relatives() {
 void ProcessTree::find_attached() {
   for (Process& process : processes_) {
     const bool is_member = process.role == Role::member;
-    if (is_member && !process.stays_attached) {
-      process.stays_attached = kept_attached_.may_contain(process.info);
-    }
+    process.stays_attached |= is_member && kept_sessions_.may_contain(session_of(process.info));
     process.is_attached = is_member && (process.stays_attached || process.info.session == session_);
+    if (process.stays_attached) keep_attached(process);  // it may have created a session
   }
   for (bool grew = true; std::exchange(grew, false);) {
     for (Process& process : processes_) {
@@ -149,17 +153,15 @@ void ProcessTree::find_attached() {
       };
       inherit(find(processes_, info.parent));
       inherit(find(processes_, info.session));
-      // A terminated session leader may have forked and exited since the previous scan.
-      const Process* former_leader = find(earlier_, info.session);
-      if (former_leader != nullptr && former_leader->stays_attached) inherit(former_leader);
     }
   }
 }
 
 bool ProcessTree::keep_attached(Process& process) {
-  if (!process.is_attached || std::exchange(process.stays_attached, true)) return false;
-  kept_attached_.add(process.info);
-  return true;
+  if (!process.is_attached) return false;
+  const ProcessInfo session = session_of(process.info);
+  if (session.pid != session_ && !kept_sessions_.may_contain(session)) kept_sessions_.add(session);
+  return !std::exchange(process.stays_attached, true);
 }
 
 // Marks the nested runs, their guards and their descendants. The marks stay even if a nested run is

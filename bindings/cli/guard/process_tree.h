@@ -18,7 +18,7 @@
 //
 // A member is *attached* if it is in CMD's session, or if its parent or session leader is attached.
 // So the child of a waiting `su -c` is attached, and an orphaned daemon is not. Once an attached
-// member is terminated, it and its descendants stay attached, even if they become orphans.
+// member is terminated, it, its descendants and their sessions stay attached, even as orphans.
 //
 // Without a usable /proc, the tree is CMD's process group. Only the constructor, mark(), running()
 // and resume() allocate. The rest is async-signal-safe, because the guard process uses it too.
@@ -148,7 +148,7 @@ class ProcessTree {
   std::vector<const Process*> by_age_;  // the oldest first, after look_closely()
   bool stood_still_ = false;            // the last scan of pause() found all stopped
   SharedProcessSet steps_;
-  SharedProcessSet kept_attached_;  // for the guard, which may only see them as orphans
+  SharedProcessSet kept_sessions_;  // of the members that stay attached, except CMD's session
 };
 
 }  // namespace holdfast::cli

@@ -194,6 +194,18 @@ def test_an_option_chooses_which_leftovers_are_ended(shell, lock, pids_of, choic
     assert [f"(pid {pid})" not in said for pid in pids] == lives
 
 
+def test_the_kill_grace_covers_a_late_child_of_a_step_without_a_session_leader(
+        shell, lock, pids_of, tmp_path):
+    """The wrapper dies of SIGTERM at once, and the step forks and exits several scans later."""
+    done = tmp_path / "done"
+    step = f"trap 'sleep 0.5; (sleep 1; touch {done}) & exit' TERM; {WORK} & wait"
+    wrapper = shlex.join(["bash", "-c", step]) + "; true"
+    job = start_job(shell, lock, f"setsid -fw sh -c {shlex.quote(wrapper)} &", grace="1m")
+    pids_of(job, 1)
+    let_it_end(job, 80)
+    assert done.exists()
+
+
 def test_the_hook_of_a_nested_run_outlives_the_outer_job(shell, lock, pids_of):
     inner = shlex.join(shell.command("run", lock + "/inner", "--max-hold", "100ms",
                                      "--on-jeopardy", f"exec {WORK}", "--", "sleep", "600"))
