@@ -6,6 +6,7 @@ import json
 import re
 import subprocess
 import threading
+import types
 import urllib.parse
 
 import pytest
@@ -424,6 +425,26 @@ def test_the_tables_stay_marked_as_old_while_lock_queries_time_out(browser, sing
         responds.set()
         wait_names(browser, ["before", "later"])
         assert not browser.texts("main.old") and "lock queries" not in browser.texts("main")[0]
+
+
+def test_the_tables_of_another_cell_are_not_kept(browser, single, well):
+    session_on(single, "holder").hold("before")
+    target, responds = types.SimpleNamespace(address=single.nodes[1].address), threading.Event()
+
+    def hold_back(path):
+        if path.startswith("/v1/status") and not responds.is_set():
+            target.address = well.nodes[1].address
+        if path.startswith("/v1/waits") and target.address == well.nodes[1].address:
+            responds.wait(120)
+
+    responds.set()
+    with proxy_to(target, hold_back) as address:
+        browser.open(address)
+        wait_names(browser, ["before"])
+        responds.clear()
+        browser.wait_text(f"Cell {well.status()['cell']}", "didn't respond to lock queries")
+        assert names(browser) == []
+        responds.set()
 
 
 def test_it_shows_an_elections_value_and_each_holders_ttl(browser, single):
