@@ -35,15 +35,16 @@ bool lists_only(std::string_view list, pid_t one, pid_t other) {
   return true;
 }
 
-// A session is identified by its leader's pid, even after the leader has exited.
-ProcessInfo session_of(const ProcessInfo& process) {
-  return {.pid = process.session};
+// What to record so that a process stays attached. That is its whole session, whose leader may exit
+// and so has no start time here. In CMD's session, which is always attached, it is the process.
+ProcessInfo attachment_of(const ProcessInfo& process, pid_t command_session) {
+  return process.session == command_session ? process : ProcessInfo{.pid = process.session};
 }
 
 }  // namespace
 
 ProcessTree::ProcessTree()
-    : session_(getsid(0)), steps_(kMaxProcesses), kept_sessions_(kMaxProcesses) {
+    : session_(getsid(0)), steps_(kMaxProcesses), kept_attached_(kMaxProcesses) {
   std::random_device random;
   mark_ = "HOLDFAST_RUN_" + std::to_string(uint64_t{random()} << 32U | random()) + "=1";
   // A container's PID 1 adopts all orphans, not only CMD's.
@@ -138,9 +139,10 @@ void ProcessTree::add_relatives() {
 void ProcessTree::find_attached() {
   for (Process& process : processes_) {
     const bool is_member = process.role == Role::member;
-    process.stays_attached |= is_member && kept_sessions_.may_contain(session_of(process.info));
-    process.is_attached = is_member && (process.stays_attached || process.info.session == session_);
-    if (process.stays_attached) keep_attached(process);  // it may have created a session
+    const bool is_kept =
+        process.kept_in || kept_attached_.may_contain(attachment_of(process.info, session_));
+    process.is_attached = is_member && (is_kept || process.info.session == session_);
+    if (is_kept) keep_attached(process);  // it may have created a session
   }
   for (bool grew = true; std::exchange(grew, false);) {
     for (Process& process : processes_) {
@@ -149,7 +151,7 @@ void ProcessTree::find_attached() {
       const auto inherit = [&](const Process* relative) {
         if (relative == nullptr) return;
         if (relative->is_attached) grew |= !std::exchange(process.is_attached, true);
-        if (relative->stays_attached) grew |= keep_attached(process);
+        if (relative->kept_in) grew |= keep_attached(process);
       };
       inherit(find(processes_, info.parent));
       inherit(find(processes_, info.session));
@@ -158,10 +160,10 @@ void ProcessTree::find_attached() {
 }
 
 bool ProcessTree::keep_attached(Process& process) {
-  if (!process.is_attached) return false;
-  const ProcessInfo session = session_of(process.info);
-  if (session.pid != session_ && !kept_sessions_.may_contain(session)) kept_sessions_.add(session);
-  return !std::exchange(process.stays_attached, true);
+  if (!process.is_attached || process.kept_in == process.info.session) return false;
+  process.kept_in = process.info.session;
+  kept_attached_.add(attachment_of(process.info, session_));
+  return true;
 }
 
 // Marks the nested runs, their guards and their descendants. The marks stay even if a nested run is

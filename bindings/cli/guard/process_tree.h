@@ -27,6 +27,7 @@
 #include <sys/types.h>
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -110,7 +111,7 @@ class ProcessTree {
     Role role = Role::stranger;
     bool signalled = false;  // since the last scan
     bool is_attached = false;
-    bool stays_attached = false;
+    std::optional<pid_t> kept_in{};  // if it stays attached: its session when that was recorded
     bool is_recorded_step = false;
     bool is_nested_run = false;
     bool is_nested_guard = false;
@@ -148,7 +149,7 @@ class ProcessTree {
   std::vector<const Process*> by_age_;  // the oldest first, after look_closely()
   bool stood_still_ = false;            // the last scan of pause() found all stopped
   SharedProcessSet steps_;
-  SharedProcessSet kept_sessions_;  // of the members that stay attached, except CMD's session
+  SharedProcessSet kept_attached_;  // for the guard, which may only see them as orphans
 };
 
 }  // namespace holdfast::cli

@@ -7,6 +7,7 @@ import os
 import shlex
 import signal
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -260,6 +261,31 @@ def test_the_guard_kills_a_step_whose_parent_lockctl_has_terminated(shell, lock,
     wait_for(lambda: not running(parent), "the kill grace begins")
     job.send_signal(getattr(signal, "SIG" + name))
     check_saw_nobody(rival)
+
+
+def wait_for_scans(guard, count):
+    """Between two scans of /proc, a guard without lockctl sleeps."""
+    def sleeps():
+        status = Path(f"/proc/{guard}/status").read_text(encoding="utf-8")
+        return int(status.partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+    until = sleeps() + count
+    wait_for(lambda: sleeps() > until, "the guard scans", 60)
+
+
+def test_the_guard_follows_a_terminated_step_into_a_new_session(shell, lock, pids_of, tmp_path):
+    go, wrapper = tmp_path / "go", shlex.quote(f"echo $$; {WORK} & wait")
+    step = f"echo $BASHPID; until [ -e {go} ]; do sleep 0.05; done; setsid -fw sh -c {wrapper}"
+    job = start_job(shell, lock, f"{WORK} & (trap '' TERM; {step}) &", grace="1m")
+    steps, guard = pids_of(job, 2), guard_of(job)
+    print(file=job.stdin, flush=True)
+    wait_for(lambda: not all(map(running, steps)), "the kill grace begins")
+    job.kill()
+    go.touch()
+    leader, child = pids_of(job, 2)
+    wait_for_scans(guard, 10)
+    os.kill(leader, signal.SIGKILL)
+    wait_for_scans(guard, 100)
+    assert running(child) and shell.holders(lock)
 
 
 def test_a_stopped_guard_does_not_stay_behind(shell, lock, pids_of):
